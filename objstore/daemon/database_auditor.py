@@ -2,7 +2,7 @@
 
 Each job audits one database (db/maintenance/audit.py). What can be derived from intact rows is repaired in place. Other
 damage causes quarantine, after which replication restores a good replica (db/maintenance/repair.py). A healthy database
-gets sums if the cluster has no page checksums (db/sums.py), and is vacuumed if it is mostly free pages.
+is vacuumed if it is mostly free pages.
 account/passes/audit.py and container/passes/audit.py use this module.
 
 An interrupted audit resumes after the last database that it has saved, and ends in time (audit_cycle.py).
@@ -21,7 +21,6 @@ from functools import partial
 
 from objstore.config.settings import decimal, setting
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.daemon.audit_cycle import AuditCycle, AuditCycles, ScanCursor, by_due_time
 from objstore.daemon.audit_record import DAY_S, VERIFY_DAYS
 from objstore.daemon.database_formats import FormatUpkeep
@@ -36,7 +35,7 @@ from objstore.db.live_copy import is_large
 from objstore.db.location import Location
 from objstore.db.maintenance import unreadable
 from objstore.db.maintenance.audit import READING_SHARE, DatabaseAuditResult, audit_in_place, has_healthy_copy
-from objstore.db.maintenance.repair import extend_sums, merge_before_audit, repair
+from objstore.db.maintenance.repair import merge_before_audit, repair
 from objstore.db.maintenance.vacuum import vacuum
 from objstore.runtime import green
 from objstore.runtime.clock import Clock, SystemClock
@@ -232,8 +231,6 @@ class DatabaseAuditor:
             if found.problem:
                 name = repair(database, path, found, has_peers=self.has_peers())
                 return {name: 1, FAILURES: 1} if name else {FAILURES: 1}
-            if path == files[-1] and failure is None and self.databases.stored_format < CHECKSUMS_FORMAT:
-                extend_sums(database)
             if key:
                 self.databases.threads.run_short(location.device_path, note_pass, path, key)
                 if vacuum(database):

@@ -85,11 +85,10 @@ def test_each_directed_case_shows_exactly_its_open_faults():
 
 
 @pytest.mark.long
-def test_damage_to_one_replica_of_a_database_is_repaired_without_page_checksums():
-    names = [name for name, case in CASES.items() if (case.layout, case.database) == ("replicas", "AUTH_admin/guarded")]
-    runs, _ = passes("--stored-format", 5, "--buckets", "guarded", "--case", *names)
+def test_a_malformed_value_in_one_replica_is_repaired_without_page_checksums():
+    runs, _ = passes("--stored-format", 5, "--buckets", "guarded", "--case", "invalid-time")
 
-    assert list(runs.values()) == [set()] * 5
+    assert list(runs.values()) == [set()]
 
 
 @pytest.mark.long

@@ -14,7 +14,6 @@ from typing import NamedTuple
 from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db import sums
 from objstore.db.account import hidden_containers, schema
 from objstore.db.connection import read_transaction
 from objstore.db.database import Database, MissingStat
@@ -43,7 +42,7 @@ KIND = DatabaseKind(
 
 _INFO = (
     "SELECT account, created_at, put_timestamp, delete_timestamp, status, status_changed_at, container_count, "
-    f"object_count, bytes_used, hash, id, metadata, {sums.EXIST} FROM account_stat"
+    "object_count, bytes_used, hash, id, metadata FROM account_stat"
 )
 _LIST = "SELECT name, object_count, bytes_used, put_timestamp, storage_policy_index FROM container"
 
@@ -251,9 +250,7 @@ def read_info(connection: Connection) -> AccountStat:
     row = connection.execute(_INFO).fetchone()
     if row is None:
         raise MissingStat
-    if row[-1]:
-        sums.check_stat(connection, ACCOUNTS)
-    info = AccountStat._make(row[:-1])
+    info = AccountStat._make(row)
     if info.delete_timestamp != NEVER:
         return info._replace(delete_timestamp=valid_deletion(info.put_timestamp, info.delete_timestamp))
     return info

@@ -18,7 +18,6 @@ from objstore.core.errors import InsufficientStorage, NotFound
 from objstore.core.listing import Selection
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
-from objstore.db import sums
 from objstore.db.connection import read_transaction
 from objstore.db.container import acknowledged, current, generations, schema, seals, shards, sync_links
 from objstore.db.container.deletion_steps import CLOSED, DELETED, DeletionStep
@@ -79,8 +78,7 @@ COLLAPSED = "collapsed"
 
 SYNC_TO = "X-Container-Sync-To"
 _INFO = (
-    f"SELECT {', '.join(schema.INFO_COLUMNS)}, object_count, bytes_used, 0, {current.IS_DERIVED}, "
-    f"{sums.EXIST} FROM container_stat"
+    f"SELECT {', '.join(schema.INFO_COLUMNS)}, object_count, bytes_used, 0, {current.IS_DERIVED} FROM container_stat"
 )
 _ROWS = f"SELECT {', '.join(ObjectRow._fields)} FROM object"
 _ALL_POLICIES = "SELECT coalesce(sum(object_count), 0), coalesce(sum(bytes_used), 0) FROM policy_stat"
@@ -689,9 +687,7 @@ def read_info(connection: Connection) -> ContainerStat:
     row = connection.execute(_INFO).fetchone()
     if row is None:
         raise MissingStat
-    if row[-1]:
-        sums.check_stat(connection, CONTAINERS)
-    info = ContainerStat._make(row[:-1])
+    info = ContainerStat._make(row)
     if info.delete_timestamp != NEVER:
         info = info._replace(delete_timestamp=valid_deletion(info.put_timestamp, info.delete_timestamp))
     if info.has_entries:

@@ -15,7 +15,6 @@ from objstore.core.entry_bounds import routing_name
 from objstore.core.names import RESERVED
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
-from objstore.db import sums
 from objstore.db.container.generations import MARKER, MapState, with_latest_counts
 from objstore.db.container.schema import SHARD_COLUMNS
 from objstore.db.sql import Connection
@@ -103,8 +102,6 @@ def root_of(info: Any) -> str:
 
 def read_ranges(connection: Connection, *, with_deleted: bool = False, with_own: bool = False) -> list[ShardRange]:
     """Returns the ranges in order. The container's own range is included only if `with_own` is true."""
-    if with_deleted and with_own and sums.exist(connection):  # This is what replicas send each other.
-        sums.check_ranges(connection)
     conditions = [] if with_deleted else ["deleted = 0"]
     if not with_own:
         conditions.append(f"name != {_OWN_NAME}")

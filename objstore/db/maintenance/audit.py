@@ -3,11 +3,11 @@
 All functions block and are meant for native threads.
 
 An audit runs SQLite's integrity check, compares the schema (expected_schema.py), validates the values and recomputes
-the hash and the sums (validation.py), and compares the counts and a bucket's current rows with the rows. A statement
+the hash (validation.py), and compares the counts and a bucket's current rows with the rows. A statement
 that fails because of the file's contents shows damage too.
 
 The rows are authoritative for all that is derived from them. recount() derives the counts and the current rows. If the
-hash and the sums confirm the rows, reindex() also creates the indexes, views and triggers again.
+hash confirms the rows, reindex() also creates the indexes, views and triggers again.
 """
 
 from __future__ import annotations
@@ -20,7 +20,6 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
-from objstore.db import sums
 from objstore.db.connection import connect, is_corrupt, pace, read_transaction, retry_while_busy
 from objstore.db.container import current
 from objstore.db.file_copy import has_room_for_copy, snapshot
@@ -135,7 +134,7 @@ def verify(connection: Connection, datadir: str) -> DatabaseAuditResult:
 
     if (damage := retry_while_busy(lambda: problem_in(connection), time.sleep)) or result_of(is_old):
         return DatabaseAuditResult(damage=damage)
-    for check in (schema_problem, validation.settings_problem, _rows_problem, validation.bookkeeping_problem):
+    for check in (schema_problem, validation.settings_problem, validation.rows_problem, validation.bookkeeping_problem):
         if damage := result_of(check):
             return DatabaseAuditResult(damage=damage)
     return DatabaseAuditResult(miscount=result_of(miscount))
@@ -144,10 +143,6 @@ def verify(connection: Connection, datadir: str) -> DatabaseAuditResult:
 def shows_damage(error: sqlite3.Error) -> bool:
     """Returns whether one of our statements has failed because of what the file contains."""
     return is_corrupt(error) or (getattr(error, "sqlite_errorcode", None) or 0) & 0xFF in _FAILED_STATEMENT
-
-
-def _rows_problem(connection: Connection, datadir: str) -> str:
-    return validation.rows_problem(connection, datadir, has_sums=sums.exist(connection))
 
 
 def miscount(connection: Connection, datadir: str) -> str:
@@ -199,19 +194,18 @@ def reindex(connection: Connection, kind: DatabaseKind, give_up: Callable[[bytes
         connection, datadir
     ):
         return problem
-    has_sums = sums.exist(connection)
     # A damaged index is read only if that is necessary, because SQLite refuses all changes after such an error.
-    is_confirmed = not _doubt_about_rows(connection, datadir, has_sums)
+    is_confirmed = not _doubt_about_rows(connection, datadir)
     entries = [] if is_confirmed else damaged_rows.differing_entries(connection, datadir)
     connection.execute("SAVEPOINT rebuild")
     connection.execute("REINDEX")
     drop_derived(connection)
     removed = None
-    if (problem := _restore_rows(connection, datadir, entries, has_sums)) and give_up is not None:
+    if (problem := _restore_rows(connection, datadir, entries)) and give_up is not None:
         row_ids = [*validation.invalid_rows(connection, datadir), *(each.row_id for each in entries)]
         problem, removed = "", damaged_rows.remove_rows(connection, datadir, row_ids)
     if not problem:
-        _derive(connection, kind, has_sums)
+        _derive(connection, kind)
         problem = verify(connection, datadir).problem
     if problem:
         connection.execute("ROLLBACK TO rebuild")
@@ -220,24 +214,24 @@ def reindex(connection: Connection, kind: DatabaseKind, give_up: Callable[[bytes
     return problem
 
 
-def _restore_rows(connection: Connection, datadir: str, entries: list[damaged_rows.IndexEntry], has_sums: bool) -> str:
+def _restore_rows(connection: Connection, datadir: str, entries: list[damaged_rows.IndexEntry]) -> str:
     """Returns "" if the rows are confirmed, either as they are or with the values that the index has for them."""
     if not entries:  # Wrong counts alone do not refute the rows.
-        return validation.rows_problem(connection, datadir, has_sums=has_sums, is_exact=False)
+        return validation.rows_problem(connection, datadir, is_exact=False)
     connection.execute("SAVEPOINT restore")
     damaged_rows.adopt_entries(connection, datadir, entries)
-    if problem := _doubt_about_rows(connection, datadir, has_sums):
+    if problem := _doubt_about_rows(connection, datadir):
         connection.execute("ROLLBACK TO restore")
     return problem
 
 
-def _doubt_about_rows(connection: Connection, datadir: str, has_sums: bool) -> str:
-    """Without sums, only the counts show which of two deletion flags is right."""
-    problem = validation.rows_problem(connection, datadir, has_sums=has_sums, is_exact=False)
+def _doubt_about_rows(connection: Connection, datadir: str) -> str:
+    """Only the counts show which of two deletion flags is right."""
+    problem = validation.rows_problem(connection, datadir, is_exact=False)
     return problem or _wrong_count(connection, datadir)
 
 
-def _derive(connection: Connection, kind: DatabaseKind, has_sums: bool) -> None:
+def _derive(connection: Connection, kind: DatabaseKind) -> None:
     """Completes a database that has only its tables."""
     datadir, table = kind.datadir, validation.ROW_TABLES[kind.datadir]
     connection.execute(f"UPDATE {kind.stat_table} SET hash = ?", (validation.hash_of_rows(connection, datadir),))
@@ -249,8 +243,6 @@ def _derive(connection: Connection, kind: DatabaseKind, has_sums: bool) -> None:
         connection.execute(f"INSERT INTO sqlite_sequence SELECT ?, max(ROWID) FROM {table} HAVING count(*)", (table,))
     create_derived(connection, datadir)
     recount(connection, datadir)
-    if has_sums:
-        sums.create(connection, datadir)
     _merge_duplicates(connection, kind)
     if current.is_derived(connection):
         current.derive(connection)  # The duplicates have misled the triggers.

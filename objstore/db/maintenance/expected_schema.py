@@ -13,7 +13,6 @@ from collections.abc import Mapping
 from contextlib import closing
 from typing import NamedTuple
 
-from objstore.db import sums
 from objstore.db.account import schema as account_schema
 from objstore.db.account.schema import columns
 from objstore.db.connection import connect
@@ -48,8 +47,7 @@ def schema_problem(connection: Connection, datadir: str, *, of_tables: bool = Fa
     of_tables: Examines only the tables that cannot be derived from others.
     """
     found = {name: (kind, statement) for name, kind, statement in connection.execute(_DEFINITIONS)}
-    has_sums, has_entries = sums.exist(connection), current.is_derived(connection)
-    for name, expected in _expected(datadir, has_sums, has_entries).items():
+    for name, expected in _expected(datadir, current.is_derived(connection)).items():
         if of_tables and (expected.kind != "table" or name.startswith(_OPTIONAL)):
             continue
         if name not in found:
@@ -71,19 +69,17 @@ def drop_derived(connection: Connection) -> None:
 
 
 def create_derived(connection: Connection, datadir: str) -> None:
-    """Undoes drop_derived(), apart from the objects of current.py and sums.py."""
+    """Undoes drop_derived(), apart from the objects of current.py."""
     for definition in _expected(datadir).values():
         if definition.kind != "table":
             connection.execute(definition.statement)
 
 
 @functools.cache
-def _expected(datadir: str, has_sums: bool = False, has_entries: bool = False) -> Mapping[str, _Definition]:
+def _expected(datadir: str, has_entries: bool = False) -> Mapping[str, _Definition]:
     """Returns the definitions of a new database, in the order of their creation."""
     with closing(connect(":memory:", create=True)) as new:
         (account_schema if datadir == ACCOUNTS else container_schema).create_tables(new)
-        if has_sums:
-            sums.create(new, datadir)
         if has_entries and datadir == CONTAINERS:
             new.execute("INSERT INTO container_info (account) VALUES ('')")
             current.derive(new)

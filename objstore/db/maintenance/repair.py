@@ -6,11 +6,8 @@ The functions run on the event loop, and raise the errors of Database.
 from __future__ import annotations
 
 import sqlite3
-from contextlib import suppress
 from functools import partial
 
-from objstore.core.errors import InsufficientStorage, LockTimeout
-from objstore.db import sums
 from objstore.db.database import Database, MissingStat
 from objstore.db.lost_rows import mark_lost_rows
 from objstore.db.maintenance.audit import DatabaseAuditResult, miscount, recount, reindex, shows_damage
@@ -36,15 +33,6 @@ def merge_before_audit(database: Database) -> Exception | None:
             raise
         return error
     return None
-
-
-def extend_sums(database: Database) -> None:
-    """Brings the sums of a database up to date after it has passed. On a full or busy drive, that can wait."""
-    datadir = database.location.datadir
-    with suppress(InsufficientStorage, LockTimeout):
-        has_more = database.read(partial(sums.is_behind, datadir=datadir), fresh=False)
-        while has_more:
-            has_more = database.write(partial(sums.extend, datadir=datadir))
 
 
 def repair(database: Database, path: str, found: DatabaseAuditResult, *, has_peers: bool) -> str:

@@ -12,7 +12,6 @@ from typing import Any
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db import sums
 from objstore.db.account.broker import DELETED
 from objstore.db.account.schema import NO_HASH
 from objstore.db.connection import chexor_all
@@ -62,38 +61,24 @@ def settings_problem(connection: Connection, datadir: str) -> str:
     for name, value in zip(names, rows[0], strict=True):
         if not _is_valid(name, value):
             return f"the stat row has an invalid {name}"
-    if sums.exist(connection) and not sums.agree(*sums.stat_sums(connection, datadir)):
-        return "the stat row does not match its sum"
     return _ranges_problem(connection) if datadir == CONTAINERS else ""
 
 
-def rows_problem(connection: Connection, datadir: str, *, has_sums: bool, is_exact: bool = True) -> str:
+def rows_problem(connection: Connection, datadir: str, *, is_exact: bool = True) -> str:
     """Examines the table of rows, without its index.
 
-    is_exact: Whether it is also a problem that the stored hash or sum is damaged, although it confirms the rows.
+    is_exact: Whether it is also a problem that the stored hash has one wrong digit, which still confirms the rows.
     """
     if (row_id := next(invalid_rows(connection, datadir), None)) is not None:
         return f"row {row_id} is malformed"
     (stored,) = connection.execute(f"SELECT CAST(hash AS BLOB) FROM {STAT_TABLES[datadir]}").fetchone()
-    pairs: dict[str, tuple[object, str]] = {
-        "hash": (stored and stored.decode("latin-1"), hash_of_rows(connection, datadir))
-    }
-    if has_sums and datadir == CONTAINERS:
-        pairs["sum"] = sums.row_sums(connection)
-    for name, (kept, computed) in pairs.items():
-        if kept != computed and (is_exact or not sums.agree(kept, computed)):
-            return f"the rows do not match their {name}"
-    return ""
+    kept, computed = (stored or b"").decode("latin-1"), hash_of_rows(connection, datadir)
+    is_close = len(kept) == len(computed) and sum(map(str.__ne__, kept, computed)) == 1
+    return "" if kept == computed or (is_close and not is_exact) else "the rows do not match their hash"
 
 
 def bookkeeping_problem(connection: Connection, datadir: str) -> str:
     """Examines the values that can be reset without a loss."""
-    if sums.exist(connection):
-        pairs = [sums.stat_sums(connection, datadir), *([sums.range_sums(connection)] if datadir == CONTAINERS else [])]
-        if any(stored != computed for stored, computed in pairs):
-            return "a sum is damaged"
-        if sums.covers_more(connection, max_row(connection, ROW_TABLES[datadir])):
-            return "the sum covers rows that were never stored"
     return sequence_problem(connection, datadir) if has_valid_sync_points(connection) else "a sync point is malformed"
 
 

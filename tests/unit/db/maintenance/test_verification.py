@@ -2,24 +2,16 @@
 
 import json
 import tarfile
-from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from objstore.core.errors import Corrupt
 from objstore.core.listing import Selection
 from objstore.daemon.database_auditor import DatabaseAuditor
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import EVERYTHING, FAILURES
-from objstore.db import sums
-from objstore.db.connection import connect
-from objstore.db.container import generations, shards
-from objstore.db.container.broker import read_info
+from objstore.db.container import generations
 from objstore.db.maintenance.audit import audit
-from objstore.db.merge import ContainerRow
-from objstore.db.replication.outbound import local_state
-from objstore.db.sql import Connection
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -29,7 +21,6 @@ from tests.support.databases import (
     account_databases,
     adopt_vector,
     container_databases,
-    make_account,
     make_container,
     row,
     time_of,
@@ -48,15 +39,14 @@ def audited(databases, tmp_path, *, has_peers=True):
     return counts
 
 
-def filled(tmp_path, *, has_sums=True):
+def filled(tmp_path):
     """Returns a bucket that was deleted and created again."""
     broker = make_container(tmp_path)
     broker.delete(time_of(2))
     broker.put(time_of(3), QUOTA, lambda metadata: None, None, 0)
     broker.add_many([row(name, 7 + at, size=0x5151 + at, etag=f"etag{at}") for at, name in enumerate(NAMES)])
     broker.merge_shard_ranges([RANGE])
-    if has_sums:
-        assert audited(broker.database.shared, tmp_path) == PASSED
+    assert audited(broker.database.shared, tmp_path) == PASSED
     return broker
 
 
@@ -82,7 +72,7 @@ def markers(broker):
 
 
 @pytest.mark.parametrize("name", ["account", "container"])
-def test_swifts_database_passes_before_and_after_it_has_sums(tmp_path, name):
+def test_swifts_database_passes(tmp_path, name):
     databases = account_databases() if name == "account" else container_databases()
     hash_hex = {"container": "42b09ce727118572b774e41917ba3073", "account": "94fd51e6784fa988c20aca2b91087076"}[name]
     adopt_vector(tmp_path, databases, hash_hex)
@@ -114,28 +104,7 @@ def test_a_trigger_in_other_words_and_another_index_pass(tmp_path):
     assert audited(broker.database.shared, tmp_path) == PASSED
 
 
-def test_every_kind_of_change_keeps_the_sums(tmp_path, monkeypatch):
-    monkeypatch.setattr(sums, "STEP_ROWS", 40)
-    broker = filled(tmp_path)
-    for at in (20, 21):
-        broker.add_many([row(f"key\0{number}\N{SNOWMAN}", at, size=at) for number in range(150)])
-        broker.post(time_of(at), {"X-Container-Meta-A": [f"\N{SNOWMAN}{at}", time_of(at).internal]}, lambda _: None)
-        broker.merge_shard_ranges([RANGE._replace(timestamp=time_of(at).normal, object_count=at)])
-        broker.database.write(lambda connection: connection.execute("UPDATE container_stat SET status = ''"))
-        assert audited(broker.database.shared, tmp_path) == PASSED
-        assert not broker.database.read(lambda connection: sums.is_behind(connection, "containers"))
-    broker.database.write(lambda connection: connection.execute("DELETE FROM object"))
-    assert broker.delete(time_of(30)).is_deleted
-    assert audited(broker.database.shared, tmp_path) == PASSED
-
-
-def test_a_plain_connection_reads_the_stat_row(tmp_path):
-    broker = filled(tmp_path)
-    with closing(Connection(broker.database.location.current(), "ro")) as connection:
-        assert read_info(connection) == broker.info()
-
-
-def test_an_idle_database_is_written_only_once(tmp_path):
+def test_an_audit_does_not_write_to_a_healthy_database(tmp_path):
     broker = filled(tmp_path)
     before = Path(broker.database.location.current()).read_bytes()
     assert audited(broker.database.shared, tmp_path) == PASSED
@@ -153,78 +122,32 @@ INVALID = {
     "column": (b"reported_bytes_used INTEGER", b"reported_bytes_usef INTEGER"),
     "type": (b"etag TEXT", b"etag TEXU"),
 }
-PLAUSIBLE = {
-    "value of a setting": (b'"1000"', b'"9000"'),
-    "name of a setting": (b"Quota", b"Quotc"),
-    "time of a setting": (b'"1700000005', b'"1700400005'),
-    "time of the deletion": (b"1700000002.0", b"1700000006.0"),
-}
 
 
 @pytest.mark.parametrize("has_peers", [True, False])
 @pytest.mark.parametrize("what", INVALID)
-def test_invalid_settings_cause_quarantine_without_sums(tmp_path, what, has_peers):
-    broker = filled(tmp_path, has_sums=False)
+def test_invalid_settings_cause_quarantine(tmp_path, what, has_peers):
+    broker = filled(tmp_path)
     replace(broker, *INVALID[what])
     assert audited(broker.database.shared, tmp_path, has_peers=has_peers) == QUARANTINED
 
 
-@pytest.mark.parametrize("what", PLAUSIBLE)
-@pytest.mark.parametrize("reader", ["client", "replicator"])
-def test_a_changed_stat_row_is_never_read(tmp_path, what, reader):
-    broker = filled(tmp_path)
-    replace(broker, *PLAUSIBLE[what])
-    with pytest.raises(Corrupt):
-        broker.info() if reader == "client" else broker.database.read(lambda each: local_state(each, "containers"))
-    assert not broker.exists
-
-
-def test_a_later_write_does_not_certify_damage(tmp_path):
-    broker = filled(tmp_path)
-    replace(broker, *PLAUSIBLE["value of a setting"])
-    with closing(connect(broker.database.location.current())) as other_program:
-        other_program.execute("UPDATE container_info SET put_timestamp = ?", (time_of(9).internal,))
-    assert audited(broker.database.shared, tmp_path) == QUARANTINED
-
-
-def test_a_changed_account_is_never_read(tmp_path):
-    broker = make_account(tmp_path)
-    broker.post({"X-Account-Meta-Quota-Bytes": ["1000", time_of(1).internal]}, lambda metadata: None)
-    broker.report(ContainerRow("c", time_of(1).internal, "0", 1, 1, 0, 0))
-    assert audited(broker.database.shared, tmp_path) == PASSED
-    replace(broker, b'"1000"', b'"9000"')
-    with pytest.raises(Corrupt):
-        broker.info()
-
-
-def test_a_changed_shard_range_is_not_sent(tmp_path):
-    broker = filled(tmp_path)
-    replace(broker, b"uppermost", b"uppermosu")
-    with pytest.raises(Corrupt):
-        broker.database.read(lambda connection: shards.read_ranges(connection, with_deleted=True, with_own=True))
-
-
 # Rows
 
-CONTENTS = {
-    "size": (b"QRtext", b"QZtext"),
-    "etag": (b"etag1", b"etag9"),
-    "content type": (b"plainetag1", b"plaioetag1"),
-}
 ROWS = {"timestamp": (b"second1700000008", b"second1700000009"), "text": (b"etag1", b"et\xe1g1")}
 
 
-@pytest.mark.parametrize("what", [*CONTENTS, *ROWS])
+@pytest.mark.parametrize("what", ROWS)
 def test_a_replica_with_a_changed_row_is_replaced(tmp_path, what):
-    broker = filled(tmp_path, has_sums=what in CONTENTS)
-    replace(broker, *(CONTENTS | ROWS)[what])
+    broker = filled(tmp_path)
+    replace(broker, *ROWS[what])
     assert audited(broker.database.shared, tmp_path) == QUARANTINED
 
 
-@pytest.mark.parametrize(("what", "names"), [("text", ["first", "third"]), ("timestamp", NAMES), ("etag", NAMES)])
+@pytest.mark.parametrize(("what", "names"), [("text", ["first", "third"]), ("timestamp", NAMES)])
 def test_the_only_replica_keeps_its_other_rows_under_a_marker(tmp_path, what, names):
     broker = filled(tmp_path)
-    replace(broker, *(CONTENTS | ROWS)[what])
+    replace(broker, *ROWS[what])
     assert audited(broker.database.shared, tmp_path, has_peers=False) == SALVAGED
     assert markers(broker) == [f"{broker.database.location.hash}.db.pending"]
     assert listed(broker) == names and json.loads(broker.info().metadata) == QUOTA
@@ -233,14 +156,13 @@ def test_the_only_replica_keeps_its_other_rows_under_a_marker(tmp_path, what, na
     assert audited(broker.database.shared, tmp_path) == PASSED
 
 
-@pytest.mark.parametrize("has_sums", [True, False])
 @pytest.mark.parametrize(
     ("old", "new"),
     [(b"second17", b"secone17"), (b"second17", b"secon\xe417"), (b"\x08\x08second17", b"\x09\x08second17")],
     ids=["name", "name that is not UTF-8", "deletion flag"],
 )
-def test_a_row_is_restored_from_the_index(tmp_path, old, new, has_sums):
-    broker = filled(tmp_path, has_sums=has_sums)
+def test_a_row_is_restored_from_the_index(tmp_path, old, new):
+    broker = filled(tmp_path)
     before = broker.rows(Selection(limit=100), None), broker.info()
     replace(broker, old, new)
     assert audited(broker.database.shared, tmp_path) == REBUILT
@@ -256,12 +178,8 @@ def test_a_row_is_restored_from_the_index(tmp_path, old, new, has_sums):
     [
         (b"bytes_used + new.size", b"bytes_used - new.size"),
         (b"AS object_count", b"AS object_counu"),
-        (b"WHERE old.ROWID <=", b"WHERE old.ROWID >="),
         "DROP TRIGGER object_delete_policy_stat",
         "UPDATE container_info SET hash = 'x' || substr(hash, 2)",
-        "UPDATE objstore_sums SET stat = 'x' || substr(stat, 2)",
-        "UPDATE objstore_sums SET rows = 'x' || substr(rows, 2)",
-        "UPDATE objstore_sums SET through = through + 8",
         "UPDATE sqlite_sequence SET seq = 1 WHERE name = 'object'",
         "INSERT INTO incoming_sync (remote_id, sync_point) VALUES ('peer', 'x')",
     ],
