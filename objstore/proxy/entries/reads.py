@@ -26,8 +26,8 @@ from objstore.proxy.entries.survey import EntriesUnavailable, KeySurvey, name_at
 from objstore.proxy.moves.forms import FormUnavailable, Names, SpanningReader, current_form
 from objstore.proxy.moves.retirement import is_replaced, retire
 from objstore.proxy.policy_types.interface import ObjectReadResult
+from objstore.proxy.policy_types.listing_witness import RowsUnavailable, listed_entries
 from objstore.proxy.policy_types.table import reader_of
-from objstore.proxy.read.listing_witness import RowsUnavailable, listed_entries
 from objstore.proxy.services import Services, uses_replication
 from objstore.wire.entries import KEY_HEAD, KeyHead
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
@@ -120,7 +120,7 @@ class KeyReader:
     def _witnessed(self, latest: LatestRead) -> LatestRead:
         """Returns a result unless the listing shows that the drives have lost a change of that entry or a later one.
 
-        Each of these entries is read by its name, and that read fails if its row is later (read/listing_witness.py).
+        Each of these entries is read by its name, and that read fails if its row is later (policy_types/listing_witness.py).
         """
         key, services = self._names[2], self._services
         own, place = name_at(key, latest.position), services.object_place(self._policies[0], *self._names)

@@ -26,10 +26,10 @@ from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest
 from objstore.proxy.policy_types.interface import ObjectReadResult
+from objstore.proxy.policy_types.listing_witness import witnessed
 from objstore.proxy.read.decoded_body import DecodedBody
 from objstore.proxy.read.fragment_quorum_read import FragmentQuorumRead, fragment_order
 from objstore.proxy.read.fragment_sources import ArchiveVersion, FragmentSources
-from objstore.proxy.read.listing_witness import witnessed
 from objstore.proxy.read.object_body import BodyLost
 from objstore.proxy.read.sliced_range import joined_slices
 from objstore.proxy.services import RingLocation, Services

@@ -30,7 +30,7 @@ class ObjectReadResult(NamedTuple):
     headers: The headers of an object server's response, by lower-case name. They may be empty if there is no body.
     body: None if no server has a usable copy, in which case `status` gives the reason. The caller must close an
     iterable.
-    is_vouched: Is False if the caller must compare a whole key with its listing (read/listing_witness.py).
+    is_vouched: Is False if the caller must compare a whole key with its listing (policy_types/listing_witness.py).
     """
 
     status: int

@@ -15,8 +15,8 @@ from objstore.http.client.api import PeerError, ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, LocalResponse, wait_for_completed
 from objstore.proxy.policy_types.interface import ObjectReadResult
+from objstore.proxy.policy_types.listing_witness import witnessed
 from objstore.proxy.read.first_response import FirstResponseRead
-from objstore.proxy.read.listing_witness import witnessed
 from objstore.proxy.read.object_body import CHUNK_BYTES, Extent, ObjectBody
 from objstore.proxy.read.object_quorum import LocalQuorumRead, ObjectQuorumRead, may_be_in_flight
 from objstore.proxy.services import RingLocation, Services

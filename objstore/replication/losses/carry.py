@@ -5,7 +5,7 @@ restored, in between.
 
 A drive that has lost writes without knowing which recovers from the other members like any stale one. If too few of
 them are in sync to have every acknowledged write, the partition stays stale, so that reads are compared with the
-listings (proxy/read/listing_witness.py). That lasts until `objstore check` has marked the lost objects.
+listings (proxy/policy_types/listing_witness.py). That lasts until `objstore check` has marked the lost objects.
 """
 
 from __future__ import annotations
