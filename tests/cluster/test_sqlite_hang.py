@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from objstore.storage.packed import index
 from tests.support.clock import SimClock
 from tests.support.cluster import PATIENCE_S, until
 from tests.support.faulty_drive import FaultyDrive
@@ -44,8 +45,14 @@ def hang_and_read(bad, healthy):
     """Runs in the process that is stopped. It reads from the healthy drive when its input ends."""
     threading.Thread(target=store, args=(engine_in(bad), "o", b"")).start()
     sys.stdin.read()
-    announced = iter([True])
-    sys.addaudithook(lambda event, _: event == "sqlite3.connect" and any(announced) and print("connecting", flush=True))
+    announced, connect = iter([True]), index.Connection
+
+    def announce(*arguments):
+        if any(announced):
+            print("connecting", flush=True)
+        return connect(*arguments)
+
+    index.Connection = announce
     print(body_of(engine_in(healthy), "meanwhile").decode())
 
 

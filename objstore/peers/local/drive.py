@@ -50,9 +50,9 @@ class LocalDrive:
         votes: SyncStateStore,
         is_settled: Callable[[DirectoryToken], bool],
         reader: CachedReader,
-        markers: DamageMarkers,
+        markers: DamageMarkers | None = None,
     ) -> None:
-        self._markers = markers
+        self._has_markers = (lambda: False) if markers is None else markers.exist
         self.reader = reader
         self.gate = DriveGate()
         self._path = f"{devices.root}/{name}"
@@ -91,7 +91,7 @@ class LocalDrive:
             may_keep = token is None or self._is_settled(token)
             self._checked = None
             self._devices.path(self._name)
-            state = NONE if self._markers.exist() else self._sync_state.ballot(self._name)
+            state = NONE if self._has_markers() else self._sync_state.ballot(self._name)
             self.gate.is_local = is_local(self._path)
             if may_keep and self.gate.is_local:
                 self._checked = _Checked(state, token, green.monotonic() + CHECKED_S)
@@ -99,7 +99,7 @@ class LocalDrive:
 
     def still_counts(self, address: ObjectAddress, generation: int) -> bool:
         """Returns whether the drive has lost nothing during a read that began at this generation of the reader."""
-        return not self._markers.exist() and (self.reader.generation == generation or self.is_in_sync(address))
+        return not self._has_markers() and (self.reader.generation == generation or self.is_in_sync(address))
 
     def _cached_state_token(self) -> DirectoryToken | None:
         try:

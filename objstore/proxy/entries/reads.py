@@ -120,7 +120,7 @@ class KeyReader:
     def _witnessed(self, latest: LatestRead) -> LatestRead:
         """Returns a result unless the listing shows that the drives have lost a change of that entry or a later one.
 
-        Each of these entries is read by its name, and that read fails if its row is later (policy_types/listing_witness.py).
+        Each of these entries is read by its name, and that read fails if its row is later.
         """
         key, services = self._names[2], self._services
         own, place = name_at(key, latest.position), services.object_place(self._policies[0], *self._names)

@@ -14,6 +14,7 @@ from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
 from objstore.object.passes.replicate.factory import factory
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
+from objstore.proxy.register import SealedRegisters
 from objstore.replication import backfill
 from objstore.replication.losses import sweep
 from objstore.ring.formats.ring_file import load
@@ -285,6 +286,24 @@ def test_the_listing_shows_what_truncated_logs_have_lost(world, layout, is_versi
     assert [store.get(), outcome(store.bucket("GET", "/b")), outcome(store.bucket("GET", "/c"))] == [DAMAGED, OLD, 404]
     store.bucket.put("a", OLD)
     assert store.get() == OLD
+
+
+@both_kinds(*NATIVE)
+def test_conditions_and_registers_work_while_reads_are_compared_with_the_listing(world, layout, is_versioned):
+    store = world(layout, is_versioned=is_versioned)
+    registers = SealedRegisters(store.nodes.proxy().app, [bytes(32)], ".iam", "directories", "test")
+    registers.create_container()
+    etag = registers.replace("main", b"value", "")
+    store.bucket.put("b", OLD)
+    store.new_id = store.bucket.put("a", NEXT)
+    if is_versioned:
+        name = entry_name("a", Timestamp.parse(store.new_id))
+        store.hash = store.secrets.hash_path("AUTH_main", store.bucket.name, name)
+    store.truncate(store.all)
+    store.repair()
+    conditions = {"if-none-match": "*"}, {"if-match": '"other"'}, {"range": "bytes=99999999-"}
+    assert [store.bucket("GET", "/b", **each).status for each in conditions] == [304, 412, 416]
+    assert [registers.read("main", known) for known in ("", etag, None)] == [(b"value", etag), None, (b"value", etag)]
 
 
 def test_the_listing_shows_a_lost_deletion(world):
