@@ -111,7 +111,8 @@ class UploadRace:
             return chance.choices(steps, (2, 4, 3, 2))[0]
 
         delay_s = chance.choice(_DELAYS_S)
-        steps = [partial(self._complete, chosen), *(draw() for _ in range(_RIVALS))]
+        stall = partial(eventlet.sleep, chance.choice((0.0, 0.05)))  # It lets a rival mark the record too.
+        steps = [partial(self._complete, chosen, stall=stall), *(draw() for _ in range(_RIVALS))]
         proxies = self.world.proxies
         for each in [eventlet.spawn_after(chance.uniform(0, delay_s), step, chance.choice(proxies)) for step in steps]:
             each.wait()
@@ -123,10 +124,10 @@ class UploadRace:
     def _abort(self, proxy: Proxy) -> None:
         self.requests.send(proxy, "DELETE", self._target)
 
-    def _complete(self, parts: Parts, proxy: Proxy) -> None:
+    def _complete(self, parts: Parts, proxy: Proxy, stall: Callable[[], None] | None = None) -> None:
         document, etag = completion_of(parts)
         self.bodies[etag] = b"".join(parts.values())
-        answer = self.requests.send(proxy, "POST", self._target, document)
+        answer = self.requests.send(proxy, "POST", self._target, document, stall=stall)
         # A slow completion reports its failure in the body of a 200.
         if (result := document_of(answer)) is not None and result.tag != "Error":
             self.acknowledged.append((answer.headers.get("x-amz-version-id", ""), etag))
