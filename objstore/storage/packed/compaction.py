@@ -22,15 +22,16 @@ from __future__ import annotations
 import os
 import shutil
 from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 from zlib import crc32
 
 from objstore.core.errors import LockTimeout
 from objstore.core.timestamp import TICKS_PER_SECOND
-from objstore.runtime.disk.bad_blocks import read_around
+from objstore.runtime.disk.bad_blocks import overwrite_bad_pages, read_around
 from objstore.storage.packed.head import witness_path
-from objstore.storage.packed.index import IndexDamaged
+from objstore.storage.packed.index import IndexDamaged, key_range
 from objstore.storage.packed.log import Log, Rebuilding
 from objstore.storage.packed.records import (
     ADDED,
@@ -65,10 +66,14 @@ _LOCK = ".lock-compaction"
 
 
 class Compaction(NamedTuple):
-    """The maintenance of one log. With is_retiring, a log without live records is removed altogether."""
+    """The maintenance of one log. With is_retiring, a log without live records is removed altogether.
+
+    quarantine: Takes the records of a key at some positions out of service. Without it, damage causes a rebuild.
+    """
 
     log: Log
     is_retiring: bool
+    quarantine: Callable[[bytes, range], None] | None = None
 
     def step(self) -> bool:
         """Does one bounded piece of work, and returns whether there may be more. Raises OSError or LockTimeout."""
@@ -214,6 +219,7 @@ class Compaction(NamedTuple):
         if records:
             self._move(view, file.fd, volume, records)
         if end >= HEADER_BYTES:
+            overwrite_bad_pages(fs, file.fd, HEADER_BYTES, 0)
             fs.write_at(file.fd, filler(volume.salt, 0, end), 0)
             fs.sync_data(file.fd)
             fs.punch_hole(file.fd, HEADER_BYTES, max(1, end - HEADER_BYTES))
@@ -235,12 +241,20 @@ class Compaction(NamedTuple):
             if len(records) >= STEP_RECORDS or total >= bytes_max:
                 break
             if kind == GAP and size >= HEADER_BYTES:
-                raise IndexDamaged(view.index.path, f"{volume.name} is damaged at offset {offset}")
+                self._give_up(view, volume, offset, size)
             if kind in (ONLY, ADDED):
                 records.append(record)
             is_skipped = kind == FILLER or (is_erased and size > HOLE_BYTES_MIN)
             end, total = offset + size, total + (0 if is_skipped else size)
         return records, end
+
+    def _give_up(self, view: LogView, volume: Volume, offset: int, size: int) -> None:
+        """Quarantines the live records of a damaged range. The index can name them, whereas a rebuild could not."""
+        if self.quarantine is None:
+            raise IndexDamaged(view.index.path, f"{volume.name} is damaged at offset {offset}")
+        start = volume.number << OFFSET_BITS | offset
+        for key in _keys_with_records(view, positions := range(start, start + size)):
+            self.quarantine(key, positions)
 
     def _move(self, view: LogView, fd: int, volume: Volume, records: list[Scanned]) -> None:
         """Appends those of the records that are live."""
@@ -278,3 +292,17 @@ class Compaction(NamedTuple):
             fs.sync_directory(os.path.dirname(witness_path(directory)))
             fs.rename_durable(directory, removed)
             shutil.rmtree(removed)
+
+
+def _keys_with_records(view: LogView, positions: range) -> Iterator[bytes]:
+    """Searches the whole index for the objects that have a record at one of these positions."""
+    first, last = key_range(0, 0)
+    while True:
+        with view.mutex:
+            rows = view.index.rows(first, last, STEP_RECORDS)
+        for key, row in rows.items():
+            if any(entry.position in positions for entry in entries_of(row).values()):
+                yield key
+        if len(rows) < STEP_RECORDS:
+            return
+        first = max(rows) + b"\0"
