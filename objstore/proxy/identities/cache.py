@@ -13,6 +13,8 @@ from functools import partial
 from objstore.authz.access_keys import AccessKey
 from objstore.authz.iam.principal import ExternalUser, IamPrincipal
 from objstore.authz.iam.service import IdentitiesUnavailable
+from objstore.core.errors import Damaged
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.proxy.identities.store import DirectoryStore, StoredDirectory
 from objstore.proxy.services import Services
 from objstore.runtime.concurrency.single_flight import FlightAborted, SingleFlight
@@ -44,10 +46,19 @@ class DirectoryCache:
         self._store = store
         self._entries: dict[str, CachedDirectory] = {}
         self._failing: dict[str, float] = {}
+        self._damaged: set[str] = set()
         self._reads: SingleFlight[CachedDirectory] = SingleFlight()
 
     def current(self, owner: str, age_s_max: float = LEASE_S) -> CachedDirectory:
         """Returns the directory as it was at most age_s_max ago. Raises IdentitiesUnavailable."""
+        try:
+            return self._current(owner, age_s_max)
+        except IdentitiesUnavailable:
+            if owner in self._damaged:  # Another request may have made the read.
+                met_damage.set(Damaged("The account's IAM register"))
+            raise
+
+    def _current(self, owner: str, age_s_max: float) -> CachedDirectory:
         now_s, stamp = self._services.clock.monotonic(), self._services.generations.current(_generation(owner))
         entry = self._entries.get(owner)
         # A read that is already in flight may have begun too early. The one after it begins after this call did.
@@ -83,11 +94,14 @@ class DirectoryCache:
         except BaseException as error:
             if len(self._failing) >= _ENTRIES_MAX:
                 self._failing.clear()
+                self._damaged.clear()
+            (self._damaged.discard if met_damage.get() is None else self._damaged.add)(owner)
             self._failing[owner] = clock.monotonic() + _RETRY_S
             if isinstance(error, IdentitiesUnavailable) and not was_failing:
                 self._services.logger.error("%s", error)
             raise
         self._failing.pop(owner, None)
+        self._damaged.discard(owner)
         if known is not None and known.stored.etag == stored.etag:
             entry = CachedDirectory(known.stored, read_s, stamp, known.keys, known.principals, known.expiries)
         else:

@@ -12,6 +12,7 @@ from objstore.core.activity.record import IAM, STS
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.protocol.documents import Content, document
@@ -91,7 +92,7 @@ def query_response(environ: Environ, namespace: str, run: Callable[[], tuple[str
     except QueryRefused as refused:
         return _failure(refused.code, refused.message, refused.status, environ, namespace)
     except UserDirectoryUnavailable as error:
-        message = f"The request failed, and can be repeated: {error}"
+        message = str(met_damage.get() or f"The request failed, and can be repeated: {error}")
         return _failure("ServiceUnavailable", message, HTTPStatus.SERVICE_UNAVAILABLE, environ, namespace)
     content: Fields = [] if result is None else [(f"{action}Result", result)]
     content.append(("ResponseMetadata", [("RequestId", request_id)]))

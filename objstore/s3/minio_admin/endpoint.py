@@ -14,6 +14,7 @@ from objstore.core.activity.record import ADMIN
 from objstore.core.s3_signing import ALGORITHM
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ, WSGIApp
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock
@@ -100,7 +101,7 @@ def refusal_of(environ: Environ, error: Exception) -> AdminRefused:
     if isinstance(error, DirectoryChangeRefused):
         return AdminRefused("LimitExceeded" if error.is_too_large else "XMinioAdminInvalidArgument", str(error))
     if isinstance(error, UserDirectoryUnavailable):
-        why = f"The request failed, and can be repeated: {error}"
+        why = str(met_damage.get() or f"The request failed, and can be repeated: {error}")
         return AdminRefused("ServiceUnavailable", why, HTTPStatus.SERVICE_UNAVAILABLE)
     shown = error if isinstance(error, QueryRefused) else s3_error_of(environ, error)
     return AdminRefused(shown.code, shown.message, shown.status)

@@ -6,6 +6,8 @@ import time
 import pytest
 
 from objstore.authz.iam.directory import IamAccessKey, IamDirectory, IamIdentity, IamServiceAccount
+from objstore.core.errors import Damaged
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.proxy.identities.cache import LEASE_S
 from objstore.proxy.identities.key_index import CLAIM_S
 from objstore.proxy.register import RegisterUnavailable
@@ -120,6 +122,19 @@ def test_known_keys_work_while_the_index_is_unavailable(nodes, admin, monkeypatc
         assert statuses() == [200, 200, 503]
         assert add(Admin(other), new_name()) == "ServiceUnavailable"
     assert statuses() == [200, 200, 403]
+
+
+def test_every_request_that_needs_a_damaged_directory_names_the_cause(nodes, admin, monkeypatch):
+    other, signer = OtherNode(nodes), admin.user("readwrite")
+
+    def fail(*_):
+        met_damage.set(Damaged("The object"))
+        raise RegisterUnavailable("status 503")
+
+    monkeypatch.setattr(other.identities._store._registers, "read", fail)
+    other.clock.advance(1)
+    replies = [other.s3(signer, "GET", "/") for _ in range(2)]  # The second one makes no read of its own.
+    assert [(each.status, b"IAM register is damaged" in each.body) for each in replies] == [(503, True)] * 2
 
 
 def test_the_stored_directory_has_only_the_fields_of_earlier_releases():
