@@ -32,7 +32,7 @@ from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.rows import merge_container_rows, merge_object_rows
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 from objstore.db.sync_points import INCOMING, max_row, raise_sync_points
 from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.formats.ring_file import load

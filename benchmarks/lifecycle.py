@@ -26,7 +26,7 @@ from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import follow_up_timestamp, version_name, versions_container
 from objstore.daemon import recon
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster

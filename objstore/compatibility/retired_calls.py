@@ -14,9 +14,9 @@ from objstore.core.events.rules import NotificationRule, matching_rules
 from objstore.core.part_power import HASH_BITS
 from objstore.db.account.broker import AccountPolicyUsage
 from objstore.db.container.moved import move_in
-from objstore.db.sql import Connection
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation, Ring
+from objstore.runtime.disk.sql import Connection
 from objstore.storage.address import ObjectAddress
 from objstore.storage.files.places import ObjectPlaces
 

@@ -28,12 +28,12 @@ from objstore.db.container import retired, shards
 from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerStat, ContainerState
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import outbound
-from objstore.db.sql import Connection
 from objstore.http.status import HTTPStatus
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.peers.shards import ShardingFailed, ShardPeers
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.sql import Connection
 from objstore.wire import shard_range
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_info import SHARD_GENERATION

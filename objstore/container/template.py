@@ -20,7 +20,7 @@ from objstore.db.container.broker import ContainerBroker, ContainerStat, insert_
 from objstore.db.location import CONTAINERS
 from objstore.db.replication.summary import read_overview, store
 from objstore.db.saved_settings import settings_of_stat
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 
 class ContainerTemplate:

@@ -9,10 +9,10 @@ from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.daemon.pass_ import Counts
 from objstore.db.connection import identity_of
 from objstore.db.database import Database
-from objstore.db.file_header import PageFormat
 from objstore.db.maintenance.lowering import lower_database
 from objstore.db.maintenance.vacuum import add_checksums
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
+from objstore.runtime.disk.sql_header import PageFormat
 
 PASSED: Counts = {"passed": 1}
 

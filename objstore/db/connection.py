@@ -27,7 +27,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from objstore.db import listing_row
-from objstore.db.sql import WRONG_CHECKSUM, Connection
+from objstore.runtime.disk.sql import WRONG_CHECKSUM, Connection
 from objstore.runtime.host.thread_speed import thread_speed
 
 T = TypeVar("T")

@@ -13,7 +13,7 @@ import threading
 import time
 from contextlib import closing
 
-from objstore.db.sql import WRONG_CHECKSUM, Connection
+from objstore.runtime.disk.sql import WRONG_CHECKSUM, Connection
 
 DAMAGED = 3
 """The exit code if the file fails the check. Any other failure says nothing about the file."""

@@ -75,7 +75,6 @@ from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
 from objstore.db.second_copy import SavedSettings
-from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import REPAIR_FLOOR, BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
@@ -84,6 +83,7 @@ from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.green_fs import GreenFs
+from objstore.runtime.disk.sql import Connection
 from objstore.runtime.process.idle import IDLE_RESOURCES
 
 P = ParamSpec("P")

@@ -12,8 +12,9 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-from objstore.db import live_copy, page_checksums, sql
+from objstore.db import live_copy, page_checksums
 from objstore.db.connection import connect, retry_while_busy
+from objstore.runtime.disk import sql
 
 PACED_BYTES = 128 << 20
 """The size from which a copy is synced in pieces. A smaller one is removed before the kernel writes it to the drive."""

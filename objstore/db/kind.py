@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from objstore.db.second_copy import SavedSettings
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 
 @dataclass(frozen=True, slots=True)

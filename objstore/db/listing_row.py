@@ -16,7 +16,7 @@ from typing import Any
 from objstore.core.entries import null_position
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode
 from objstore.db.merge import BYTES, ObjectRow, parameters_of, split_bytes
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 _STORED_TIME = (
     "replace(datetime(CAST(created_at AS INTEGER), 'unixepoch'), ' ', 'T') || substr(created_at, 11, 6) || '0'"

@@ -25,8 +25,8 @@ from objstore.db.database import LOCK_TIMEOUT_S, Database
 from objstore.db.location import ACCOUNTS, Location
 from objstore.db.replication import inbound
 from objstore.db.second_copy import SavedSettings
-from objstore.db.sql import Connection
 from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.replication.replicate_database import DatabaseState
 from objstore.wire.shard_range import ShardRange
 

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Sequence
 from contextlib import closing
 
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 _COLUMNS = "ROWID, name, created_at, size, content_type, etag, deleted, storage_policy_index"
 _NICENESS = 5

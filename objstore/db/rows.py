@@ -15,7 +15,7 @@ from objstore.db.connection import chexor_all
 from objstore.db.container import current, seals
 from objstore.db.container.moved import read_spans_policies
 from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_object, merge_objects
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 MANY = 100
 """The number of new rows from which they are counted in bulk. The trigger takes three times as long as the insert."""

@@ -11,8 +11,8 @@ from objstore.db import metadata as meta
 from objstore.db.container import shards
 from objstore.db.container.generations import MARKER
 from objstore.db.second_copy import SavedSettings
-from objstore.db.sql import Connection
 from objstore.db.stat_times import valid_time
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.container_change import CLOSED_ITEM
 
 _TRANSIENT = (CLOSED_ITEM, title(f"x-container-sysmeta-{HEARTBEAT}"))

@@ -18,8 +18,8 @@ from objstore.db.connection import BUSY_TIMEOUT_S, Busy, connect, read_transacti
 from objstore.db.database import MissingStat
 from objstore.db.location import Location
 from objstore.db.on_disk import FileSignature
-from objstore.db.sql import Connection
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.sql import Connection
 
 T = TypeVar("T")
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 NEVER = "0"
 _is_internal = re.compile(r"[0-9]{10}\.[0-9]{5}(?:_[0-9a-f]{16})?").fullmatch

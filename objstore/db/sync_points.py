@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from objstore.core.timestamp import Timestamp
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 INCOMING = "incoming_sync"
 OUTGOING = "outgoing_sync"

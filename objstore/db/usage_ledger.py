@@ -19,7 +19,7 @@ from pathlib import Path
 
 from objstore.core.usage import DAYS_KEPT, OTHER, UsageCounts
 from objstore.db.connection import connect, is_corrupt, is_read_failure, retry_while_busy
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 _BUSY_S = 2.0
 _COUNTERS = ", ".join(UsageCounts._fields)

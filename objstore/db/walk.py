@@ -12,7 +12,7 @@ from typing import Any
 
 from objstore.core.listing import Selection, after_prefix
 from objstore.db.connection import read_transaction
-from objstore.db.sql import Connection, Cursor
+from objstore.runtime.disk.sql import Connection, Cursor
 
 _STEPS_MAX = 8
 """The largest number of a subdirectory's rows to skip one by one. A new query costs as much as this many rows."""

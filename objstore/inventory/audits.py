@@ -24,10 +24,10 @@ from objstore.db.maintenance.repair import merge_before_audit, repair
 from objstore.db.maintenance.validation import STAT_TABLES, settings_problem
 from objstore.db.merge import ObjectRow
 from objstore.db.pending.records import checked_number, checked_text
-from objstore.db.sql import Connection
 from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.handler import BUDGET_S
 from objstore.ring.reload import ReloadingRing
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.check import CheckOperation, RowContents
 
 _SAME_ROW = "FROM object WHERE deleted = 0 AND name = ? AND storage_policy_index = ? AND created_at = ?"

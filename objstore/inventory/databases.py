@@ -25,13 +25,13 @@ from objstore.db.container import shards
 from objstore.db.container.broker import SHARDED, SHARDING, ContainerBroker
 from objstore.db.database import Database, ReadFailed
 from objstore.db.location import ACCOUNTS, Location
-from objstore.db.sql import Connection
 from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.audits import AuditOperations, require_valid_settings
 from objstore.inventory.formats import format_operations
 from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
 from objstore.inventory.markers import MarkerOperations
 from objstore.inventory.restoration import DatabaseRestoration
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.check import AUDITS, CheckOperation, DatabaseDescription, ListedRow, RowContents
 
 _OBJECTS = """SELECT name, CAST(created_at AS BLOB), deleted, CAST(storage_policy_index AS INTEGER),

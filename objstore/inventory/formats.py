@@ -30,7 +30,6 @@ from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.audit import READING_SHARE
 from objstore.db.maintenance.lowering import lower_drive
-from objstore.db.sql import Connection
 from objstore.db.stat_times import valid_time
 from objstore.db.sync_points import max_row
 from objstore.dbserver.server import DatabaseServer
@@ -41,6 +40,7 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.check import CHECK, CheckOperation, encode_request
 from objstore.wire.request import OF_A_DAEMON
 

@@ -23,10 +23,10 @@ from objstore.db.database import Database, ReadFailed
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ObjectRow
 from objstore.db.salvage import Value, quarantined_files, single_rows
-from objstore.db.sql import Connection
 from objstore.db.stat_times import valid_time
 from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.handler import page_size
+from objstore.runtime.disk.sql import Connection
 from objstore.storage.address import is_hash
 from objstore.wire.check import CheckOperation, DatabaseSettings, RowTimes
 from objstore.wire.shard_range import ShardRange

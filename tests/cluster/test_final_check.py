@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 from tests.support.final_check import ABSENT
 from tests.support.healing import started
 

@@ -8,9 +8,9 @@ import pytest
 
 from objstore.admin.reports.stored_totals import local_drives
 from objstore.config.cluster import load_cluster
-from objstore.db import file_header, second_copy
-from objstore.db.file_header import PageFormat
+from objstore.db import second_copy
 from objstore.db.pending import codec
+from objstore.runtime.disk.sql_header import PageFormat
 from tests.promises import answers, features
 from tests.promises.test_stored_format import HINT, cluster_of, quarantined, restart_with
 from tests.promises.test_upgrade import all_agree, installed
@@ -36,7 +36,7 @@ def on_drives(cluster, pattern):
 
 def page_formats(cluster):
     paths = on_drives(cluster, "accounts/*/*/*/*.db") + on_drives(cluster, "containers/*/*/*/*.db")
-    return {file_header.parse(path.read_bytes()).page_format for path in paths}
+    return {sql_header.parse(path.read_bytes()).page_format for path in paths}
 
 
 def traces_of_format_6(cluster):

@@ -9,7 +9,7 @@ import pytest
 from objstore.core.timestamp import Timestamp
 from objstore.db.container import generations, shards
 from objstore.db.container.broker import initialize
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.shard_range import ShardState
 
 ROOT = "a/c"

@@ -15,12 +15,12 @@ from objstore.core.undo import NEXT_MARKER
 from objstore.db import listing_row
 from objstore.db.container import schema
 from objstore.db.container.broker import read_listing
-from objstore.db.sql import Connection
 from objstore.http.wsgi.response import Response
 from objstore.proxy.shards import listing
 from objstore.proxy.shards.listing import ShardedListing
 from objstore.proxy.shards.page import ShardedPage
 from objstore.proxy.shards.reads import ShardListing, ShardReads, ShardUnavailable
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.container_info import SHARD_GENERATION
 from objstore.wire.request import MAY_END_EARLY
 from objstore.wire.shard_routes import ShardRoutes, Span

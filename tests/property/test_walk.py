@@ -10,7 +10,7 @@ from objstore.db import listing_row
 from objstore.db.connection import chexor
 from objstore.db.container.broker import read_listing
 from objstore.db.container.schema import create_tables
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 NAME = st.text(alphabet="a/b-\0\ud7ff\U0010ffff", min_size=1, max_size=6)
 MARK = st.text(alphabet="a/b-\U0010ffff", max_size=3)

@@ -9,9 +9,9 @@ from contextlib import closing
 from pathlib import Path
 
 from objstore.core.policy import policy_directory
-from objstore.db.sql import Connection
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.sql import Connection
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import StoredObject
 from objstore.storage.engines import EngineContext, engines_for

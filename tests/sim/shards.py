@@ -22,9 +22,9 @@ from typing import Any
 import eventlet
 
 from objstore.core.names import SHARDS_PREFIX
-from objstore.db.sql import Connection
 from objstore.peers.shards import ShardPeers
 from objstore.proxy.shards.write_rule import WriteRule
+from objstore.runtime.disk.sql import Connection
 from objstore.runtime.shared_memory import generations
 from objstore.wire.shard_range import ShardState
 from objstore.wire.shard_routes import ShardRoutes

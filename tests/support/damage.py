@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 _CHILDREN_OF = {2: 12, 5: 12}
 """The header length of the interior pages of indexes and tables, by page type."""

@@ -15,7 +15,7 @@ from objstore.db.container.broker import initialize
 from objstore.db.container.listing import read_listing
 from objstore.db.merge import merge_objects
 from objstore.db.rows import merge_object_rows
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 from tests.support.databases import NOW, row, time_of
 
 MARKER_TYPE = DELETED_TYPE + DELETED_PARAMETER

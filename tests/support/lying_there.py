@@ -16,13 +16,13 @@ from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.db.merge import split_bytes
-from objstore.db.sql import Connection
 from objstore.erasure.header import BadFragment
 from objstore.middleware.objects.slo.headers import OVERRIDE_ETAG, SLO_ETAG
 from objstore.replication.fragments.rebuild import decoder_for
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Device, Ring
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.sql import Connection
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.audit import examine

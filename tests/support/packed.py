@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from objstore.db.sql import Connection
 from objstore.proxy.write import body_budget, local_staging
 from objstore.runtime.checksum import crc32c
+from objstore.runtime.disk.sql import Connection
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, Engine
 from objstore.storage.packed import batch, compaction, conversion, engine, index, log, recovery, tail, writer

@@ -41,7 +41,7 @@ FENCED = {
     "crc32c": "runtime/checksum.py",
     "anycrc": "runtime/checksum.py",
     "xxhash": "runtime/checksum.py",
-    "apsw": "db/sql.py",
+    "apsw": "runtime/disk/sql.py",
     "msgpack": "admin/importing/drives/xl_meta.py",
     "pyeclib": "erasure/library.py",
     "ldap3": "middleware/auth/ldap/connection.py",

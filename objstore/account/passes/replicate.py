@@ -11,10 +11,10 @@ from objstore.db.account.broker import KIND
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.replication.outbound import LocalState
-from objstore.db.sql import Connection
 from objstore.replication.databases.factory import make_replicator
 from objstore.replication.databases.replicator import DatabaseReplicator
 from objstore.replication.databases.settings import AccountReplicatorSettings
+from objstore.runtime.disk.sql import Connection
 
 
 class AccountReplicationHooks:

@@ -6,10 +6,10 @@ from objstore.container.service import ContainerService
 from objstore.core.errors import Corrupt, NotFound
 from objstore.db.connection import read_transaction
 from objstore.db.container.feed import read_feed
-from objstore.db.sql import Connection
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.row_feed import RowQuery, RowReply
 
 _QUERY_BYTES_MAX = 32 << 20

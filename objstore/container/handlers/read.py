@@ -26,12 +26,12 @@ from objstore.db.container.broker import (
 )
 from objstore.db.container.listing import ListingPage
 from objstore.db.container.moved import spans_policies
-from objstore.db.sql import Connection
 from objstore.dbserver.server import digest_headers, is_quorum_read
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
+from objstore.runtime.disk.sql import Connection
 from objstore.wire import shard_range
 from objstore.wire.consistency.times import DIGEST, PAGE_DIGEST, WANTS_PAGE_DIGEST, page_digest
 from objstore.wire.container_info import (

@@ -7,9 +7,9 @@ from objstore.core.timestamp import Timestamp
 from objstore.db.connection import read_transaction
 from objstore.db.container import current, seals
 from objstore.db.container.broker import ContainerBroker, read_info
-from objstore.db.sql import Connection
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import JSON, Response, plain
+from objstore.runtime.disk.sql import Connection
 from objstore.wire import sharding
 from objstore.wire.seals import ReplicaSeal
 

@@ -27,7 +27,6 @@ from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.merge import ObjectRow
 from objstore.db.replication.outbound import LocalState
-from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
@@ -36,6 +35,7 @@ from objstore.replication.databases.replicator import DatabaseReplicator
 from objstore.replication.databases.settings import ContainerReplicatorSettings
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.sql import Connection
 
 BATCHES_MAX = 100
 """The number of batches of misplaced rows that one pass reads from one container."""

@@ -23,9 +23,9 @@ from objstore.db.merge import ContainerRow
 from objstore.db.pending import records
 from objstore.db.rows import merge_container_rows
 from objstore.db.saved_settings import read_account_settings
-from objstore.db.sql import Connection
 from objstore.db.stat_times import NEVER, raise_time, valid_deletion
 from objstore.db.walk import Row, walk
+from objstore.runtime.disk.sql import Connection
 
 DELETED = "DELETED"
 

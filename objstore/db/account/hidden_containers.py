@@ -17,9 +17,9 @@ from typing import NamedTuple
 from objstore.core.listing import after_prefix
 from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.uploads import hidden_container
-from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row
 from objstore.db.walk import Row
+from objstore.runtime.disk.sql import Connection
 
 RANGE_ROWS = 128
 """The largest number of rows in a range, and so the number that one changed row causes to be read again."""

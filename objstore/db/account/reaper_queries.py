@@ -15,8 +15,8 @@ from objstore.core.timestamp import Timestamp
 from objstore.db.account.broker import DELETED, AccountStat, read_info
 from objstore.db.location import Location
 from objstore.db.scanner import UnreadableDatabase, read_file
-from objstore.db.sql import Connection
 from objstore.db.stat_times import valid_time
+from objstore.runtime.disk.sql import Connection
 
 NAMES_AT_ONCE = 1000
 _NAMES = "SELECT name, object_count FROM container WHERE deleted = 0 AND name > ? ORDER BY name LIMIT ?"

@@ -7,7 +7,7 @@ replication uses as its cursor, increases with every change. Triggers maintain t
 from __future__ import annotations
 
 from objstore.db import sync_points
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 NO_HASH = "0" * 32
 

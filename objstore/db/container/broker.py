@@ -30,10 +30,10 @@ from objstore.db.merge import ObjectRow, merge_objects
 from objstore.db.pending import records
 from objstore.db.rows import merge_object_rows, merge_policies
 from objstore.db.saved_settings import read_container_settings
-from objstore.db.sql import Connection
 from objstore.db.stat_times import NEVER, raise_time, valid_deletion
 from objstore.db.walk import rows_and_tombstones, walk
 from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.container_change import CLOSED_ITEM, is_confirmed
 from objstore.wire.shard_range import ShardRange
 

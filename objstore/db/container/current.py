@@ -21,7 +21,7 @@ from objstore.core.names import RESERVED
 from objstore.db.container import entry_sql as sql
 from objstore.db.container.moved import spans_policies
 from objstore.db.merge import ObjectRow
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 TABLES = ("objstore_current", "objstore_entries")
 IS_DERIVED = "EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'objstore_entries')"

@@ -15,8 +15,8 @@ from objstore.db import listing_row
 from objstore.db.connection import read_transaction
 from objstore.db.container import current
 from objstore.db.container import entry_sql as sql
-from objstore.db.sql import Connection
 from objstore.db.walk import Row, tombstones, walk
+from objstore.runtime.disk.sql import Connection
 
 OF_POLICY = " AND storage_policy_index = ?"
 UNSHOWN_MAX = 2000

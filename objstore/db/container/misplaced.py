@@ -13,8 +13,8 @@ from objstore.core.timestamp import decode
 from objstore.db.container.broker import read_info
 from objstore.db.container.shards import root_of
 from objstore.db.merge import ObjectRow
-from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row
+from objstore.runtime.disk.sql import Connection
 
 QUEUE_ACCOUNT = ".misplaced_objects"
 QUEUE_POLICY = 0

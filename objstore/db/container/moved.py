@@ -12,7 +12,7 @@ from __future__ import annotations
 from objstore.core.bucket_move import MOVE_HEADER, BucketMove, parse_move
 from objstore.core.names import SHARDS_PREFIX
 from objstore.db import metadata as meta
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 
 def move_in(metadata_text: str | None) -> BucketMove | None:

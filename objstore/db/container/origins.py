@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 from objstore.db import metadata as meta
 from objstore.db.account.schema import columns
-from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.row_feed import KEEP_DELETIONS, row_id_of
 
 _TABLE = "objstore_origin"

@@ -19,9 +19,9 @@ from objstore.db.container.generations import COPIED
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.merge import ObjectRow
-from objstore.db.sql import Connection
 from objstore.db.sync_points import OUTGOING, raise_sync_points, sync_point
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.sql import Connection
 
 KEPT_MAX = 1000
 """The most rows that a replacement takes over. Writers wait meanwhile."""

@@ -11,7 +11,7 @@ import sqlite3
 
 from objstore.db import sync_points
 from objstore.db.account.schema import NO_HASH, columns
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 INFO_COLUMNS = (
     "account",

@@ -19,7 +19,7 @@ from objstore.core.names import RESERVED
 from objstore.core.timestamp import mark_of, with_mark
 from objstore.db.container import shards
 from objstore.db.merge import ObjectRow
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 TABLE = "objstore_seal"
 _COLUMNS = "(lower TEXT, upper TEXT, fence INTEGER, seal INTEGER, closed TEXT)"

@@ -18,8 +18,8 @@ from objstore.db.container import current, origins, seals, shards
 from objstore.db.container.broker import initialize, read_info
 from objstore.db.file_copy import run_program
 from objstore.db.live_copy import is_large
-from objstore.db.sql import Connection
 from objstore.db.sync_points import max_row, sync_points
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.shard_range import ShardRange, ShardState
 
 

@@ -17,7 +17,7 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container.generations import MARKER, MapState, with_latest_counts
 from objstore.db.container.schema import SHARD_COLUMNS
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.shard_range import IN_USE, MOVING_OUT, UPDATING, ShardRange, ShardState
 
 STATS = frozenset({ShardState.ACTIVE, ShardState.SHARDING, ShardState.SHRINKING})

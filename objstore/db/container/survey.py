@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from objstore.db.database import Database
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.sharding import NEWEST_MAX, POINTS_MAX, NameSurvey
 
 READ_ROWS = 10_000

@@ -21,7 +21,7 @@ from objstore.db.container.broker import ContainerStat, read_info
 from objstore.db.container.moved import read_spans_policies
 from objstore.db.container.shards import is_root
 from objstore.db.container.sync_links import SYNCED_SHARD
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 SYNC_TO = "x-container-sync-to"
 SYNC_KEY = "x-container-sync-key"

@@ -30,9 +30,9 @@ from objstore.db.maintenance import damaged_rows, validation
 from objstore.db.maintenance.check import problem_in
 from objstore.db.maintenance.expected_schema import create_derived, drop_derived, is_old, schema_problem
 from objstore.db.merge import ContainerRow, ObjectRow
-from objstore.db.sql import Connection
 from objstore.db.sync_points import INCOMING, OUTGOING
 from objstore.runtime.concurrency.background_steps import MachineLoad
+from objstore.runtime.disk.sql import Connection
 
 Usage = dict[int, tuple[int, ...]]
 

@@ -17,7 +17,7 @@ from objstore.db import copy_check
 from objstore.db.connection import Busy, connect, retry_while_busy
 from objstore.db.file_copy import run_program
 from objstore.db.live_copy import is_large
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 _SIDE_FILES = ("-journal", "-wal", "-shm")
 """Files that SQLite would apply on top of the database file."""

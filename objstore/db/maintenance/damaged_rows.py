@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from objstore.db.maintenance.validation import ROW_TABLES
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 _DIFFERENCES_MAX = 1000
 """More differences than this are not the work of one damaged block."""

@@ -19,7 +19,7 @@ from objstore.db.connection import connect
 from objstore.db.container import current
 from objstore.db.container import schema as container_schema
 from objstore.db.location import ACCOUNTS, CONTAINERS
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 _OPTIONAL = "objstore_"
 _DEFINITIONS = "SELECT name, type, sql FROM sqlite_master WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite%'"

@@ -19,10 +19,10 @@ from objstore.db import losses, on_disk, second_copy
 from objstore.db.container import shards
 from objstore.db.container.broker import read_info
 from objstore.db.database import LOCK_TIMEOUT_S, Database, Databases
-from objstore.db.file_header import PageFormat
 from objstore.db.location import CONTAINERS, Location
-from objstore.db.sql import Connection
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.sql import Connection
+from objstore.runtime.disk.sql_header import PageFormat
 
 Place = tuple[int, str, str]
 """The partition, the suffix and the hash of a database, by which on_disk.py orders those of a drive."""

@@ -22,8 +22,8 @@ from objstore.db.container import shards
 from objstore.db.container.origins import reclaimable_through
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS, CONTAINERS
-from objstore.db.sql import Connection
 from objstore.db.sync_points import has_idle_sync_points, oldest_update_s, remove_idle_sync_points
+from objstore.runtime.disk.sql import Connection
 
 PAGE_ROWS = 5000
 """The number of tombstones that one read examines, and so the number that one transaction removes."""

@@ -11,7 +11,7 @@ from functools import partial
 from objstore.db.database import Database, MissingStat
 from objstore.db.lost_rows import mark_lost_rows
 from objstore.db.maintenance.audit import DatabaseAuditResult, miscount, recount, reindex, shows_damage
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 RECOUNTED, REINDEXED, SALVAGED = "recounted", "reindexed", "salvaged"
 

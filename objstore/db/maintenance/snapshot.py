@@ -16,7 +16,7 @@ from pathlib import Path
 from objstore.db import metadata as meta
 from objstore.db.container import acknowledged
 from objstore.db.pending import records
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 READ_TIMEOUT_S = 25.0
 Row = Mapping[str, object]

@@ -17,10 +17,10 @@ from objstore.db import page_checksums
 from objstore.db.connection import connect, identity_of, retry_while_busy
 from objstore.db.database import GIVE_WAY_S, Database
 from objstore.db.file_copy import has_room_for_copy, snapshot
-from objstore.db.file_header import PageFormat
 from objstore.db.live_copy import is_large
-from objstore.db.sql import Connection
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.sql import Connection
+from objstore.runtime.disk.sql_header import PageFormat
 
 LOCKED_BYTES_MAX = 256 << 20
 """The largest file that is rewritten under the lock. A hard disk needs about five seconds for it."""

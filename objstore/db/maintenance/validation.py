@@ -19,9 +19,9 @@ from objstore.db.container import seals, shards
 from objstore.db.container.origins import read_origins
 from objstore.db.container.schema import INFO_COLUMNS
 from objstore.db.location import ACCOUNTS, CONTAINERS
-from objstore.db.sql import Connection
 from objstore.db.stat_times import NEVER, valid_time
 from objstore.db.sync_points import INCOMING, OUTGOING, max_row
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.shard_range import shard_range_of
 
 STAT_TABLES = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}

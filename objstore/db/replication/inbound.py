@@ -25,15 +25,15 @@ from objstore.db.container import seals, shards
 from objstore.db.container.moved import move_in
 from objstore.db.container.origins import merge_copied_rows, read_origins
 from objstore.db.database import Database, MissingStat
-from objstore.db.file_header import PageFormat
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.rows import merge_container_rows, merge_object_rows
-from objstore.db.sql import Connection
 from objstore.db.stat_times import raise_time, valid_time
 from objstore.db.sync_points import INCOMING, max_row, note_original, raise_sync_points, sync_point, sync_points
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.sql import Connection
+from objstore.runtime.disk.sql_header import PageFormat
 from objstore.wire.replication.replicate_database import DatabaseState
 
 _STAT = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}

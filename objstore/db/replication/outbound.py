@@ -17,8 +17,8 @@ from objstore.db.container import shards
 from objstore.db.container.generations import MapState
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow, ObjectRow
-from objstore.db.sql import Connection
 from objstore.db.sync_points import OUTGOING, max_row, sync_point, sync_points
+from objstore.runtime.disk.sql import Connection
 
 _TABLES = {True: ("container", ContainerRow._fields), False: ("object", ObjectRow._fields)}
 

@@ -35,8 +35,8 @@ from objstore.db.replication.outbound import local_state
 from objstore.db.saved_settings import settings_of_stat
 from objstore.db.scanner import UnreadableDatabase, read_file
 from objstore.db.second_copy import SavedSettings
-from objstore.db.sql import Connection
 from objstore.runtime.disk.change_tokens import STABLE_AFTER_S, boot_id
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.replication.database_summaries import DatabaseSummary
 
 _ATTRIBUTE = "summary"

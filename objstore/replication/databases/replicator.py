@@ -49,7 +49,6 @@ from objstore.db.location import Location
 from objstore.db.maintenance.reclaim import Cutoffs, reclaim
 from objstore.db.replication import outbound
 from objstore.db.replication.outbound import LocalState
-from objstore.db.sql import Connection
 from objstore.peers.database_replication import DatabaseLocation
 from objstore.replication.backfill import Backfill, StalePartitions
 from objstore.replication.databases.comparison import PartitionProgress, SummaryComparison
@@ -68,6 +67,7 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_layout import is_record_due, write_layout
+from objstore.runtime.disk.sql import Connection
 from objstore.storage.reclaim import retention_s
 from objstore.wire.replication.database_summaries import PARTITIONS_MAX
 

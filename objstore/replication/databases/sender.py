@@ -33,7 +33,6 @@ from objstore.db.live_copy import is_large
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import inbound, outbound
 from objstore.db.replication.outbound import LocalState
-from objstore.db.sql import Connection
 from objstore.db.sync_points import OUTGOING, original_of, raise_sync_points
 from objstore.peers.database_replication import (
     CallSucceeded,
@@ -56,6 +55,7 @@ from objstore.replication.databases.plan import (
 )
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.incomplete import NEEDS_NOTHING
 from objstore.wire.request import of_policy
 

@@ -31,9 +31,9 @@ from itertools import chain
 from typing import Any, NamedTuple
 from zlib import crc32
 
-from objstore.db.sql import Connection
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.finalizers import finalize
+from objstore.runtime.disk.sql import Connection
 from objstore.storage.packed.rows import fingerprint
 from objstore.storage.packed.sums import EMPTY, SumChanges, Sums
 from objstore.storage.packed.tail import LogTail

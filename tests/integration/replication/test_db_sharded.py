@@ -8,7 +8,7 @@ import pytest
 from objstore.db.connection import chexor
 from objstore.db.container.shards import merge_ranges, read_ranges
 from objstore.db.file_copy import snapshot
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.database_replicas import ACCOUNT, Replicas, at, rows
 from tests.support.storage_nodes import StorageNodes

@@ -18,7 +18,7 @@ from objstore.db.maintenance.snapshot import read_snapshot
 from objstore.db.replication import summary
 from objstore.db.replication.inbound import assign_new_id
 from objstore.db.replication.summary import container_stat_of, summary_of
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 from tests.support.databases import NOW, make_account, make_container, row, time_of
 
 

@@ -20,9 +20,9 @@ from objstore.db.account.broker import AccountBroker
 from objstore.db.connection import Handle, connect, identity_of
 from objstore.db.database import Database
 from objstore.db.pending import records
-from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.sql import Connection
 from objstore.runtime.process.idle import IDLE_RESOURCES
 from tests.support.databases import (
     NOW,

@@ -16,7 +16,7 @@ from objstore.container.template import ContainerTemplate
 from objstore.core.errors import Corrupt
 from objstore.core.listing import Selection
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
-from objstore.db import live_copy, sql
+from objstore.db import live_copy
 from objstore.db.account import broker as accounts
 from objstore.db.connection import connect, identity_of, is_corrupt
 from objstore.db.container import broker as containers
@@ -30,6 +30,7 @@ from objstore.db.maintenance.snapshot import read_snapshot
 from objstore.db.page_checksums import has_checksums
 from objstore.db.replication import inbound
 from objstore.db.rows import merge_object_rows
+from objstore.runtime.disk import sql
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.shard_range import ShardRange
 from tests.support.databases import LOGGER, NOW, SECRETS, make_account, make_container, row

@@ -12,8 +12,8 @@ from objstore.core.listing import Selection
 from objstore.db import database as database_module
 from objstore.db.container.broker import ContainerBroker, closed_at, page_of, read_info
 from objstore.db.pending import records
-from objstore.db.sql import Connection
 from objstore.runtime import green
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.container_change import confirmed
 from tests.support.databases import container_databases, make_container, row, time_of
 from tests.support.storage_nodes import eventually

@@ -24,11 +24,11 @@ from objstore.db.container.broker import read_totals
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.replication.summary import committed_stat_of
 from objstore.db.scanner import RESULTS_MAX, DatabaseScanner, UnreadableDatabase, read_file
-from objstore.db.sql import Connection
 from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.sql import Connection
 
 
 class LocalRoot(NamedTuple):

@@ -18,7 +18,7 @@ from objstore.db.database import Databases
 from objstore.db.maintenance.reclaim import reclaim
 from objstore.db.merge import ContainerRow
 from objstore.db.rows import merge_container_rows
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 NOW = Timestamp.from_seconds(1_700_000_000)
 

@@ -9,7 +9,7 @@ from objstore.db.connection import connect
 from objstore.db.container import broker, misplaced
 from objstore.db.merge import ObjectRow
 from objstore.db.rows import merge_object_rows
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 
 def put(connection: Connection, name: str, policy: int = 0, at: int = 1) -> None:

@@ -17,10 +17,10 @@ from objstore.db import connection, file_copy, live_copy
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.maintenance.audit import audit
 from objstore.db.merge import ContainerRow
-from objstore.db.sql import Connection
 from objstore.runtime import green
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_health import DRIVES
+from objstore.runtime.disk.sql import Connection
 from tests.support.damage import damage, emptied, zeroed
 from tests.support.databases import LOGGER, make_account, make_container, row, time_of
 

@@ -17,7 +17,6 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db.container.broker import KIND
 from objstore.db.database import Databases
 from objstore.db.maintenance.reclaim import reclaim
-from objstore.db.sql import Connection
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.object_access.store import InDoubt
@@ -25,6 +24,7 @@ from objstore.object_layer.versions.key import KeyVersions
 from objstore.peers.node_client import NodeClient
 from objstore.replication.buckets.state import ACCOUNT as STATE_ACCOUNT
 from objstore.replication.buckets.state import REGISTRY_PATH, ReplicationState
+from objstore.runtime.disk.sql import Connection
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.row_feed import ALL_LANES, FEED, LARGE_BYTES

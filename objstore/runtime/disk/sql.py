@@ -1,4 +1,4 @@
-"""The SQLite library for the databases of accounts and containers: APSW, behind the interface of sqlite3.
+"""The SQLite library for databases on drives: APSW, behind the interface of sqlite3.
 
 APSW has its own copy of SQLite, with the extension for page checksums. Two copies in one process break each other's
 locks, so no other code may open these files with sqlite3. All errors are those of sqlite3, with their codes.
@@ -22,8 +22,8 @@ from urllib.parse import quote
 import apsw
 import apsw.sqlite_extra
 
-from objstore.db import file_header
-from objstore.db.file_header import FileHeader, PageFormat
+from objstore.runtime.disk import sql_header
+from objstore.runtime.disk.sql_header import FileHeader, PageFormat
 
 Parameters = Sequence[Any] | Mapping[str, Any]
 
@@ -182,13 +182,13 @@ class Connection:
 
     def enable_checksums(self) -> None:
         """Makes an empty database one with checksums. This writes page 1, without which no page would get one."""
-        self._native.reserve_bytes("main", file_header.CHECKSUM_BYTES)
-        self._reserved_bytes = file_header.CHECKSUM_BYTES
-        self.execute(f"PRAGMA application_id = {file_header.checksums_id(VERSION)}")
+        self._native.reserve_bytes("main", sql_header.CHECKSUM_BYTES)
+        self._reserved_bytes = sql_header.CHECKSUM_BYTES
+        self.execute(f"PRAGMA application_id = {sql_header.checksums_id(VERSION)}")
 
     def suspend_checksums(self) -> None:
         """Marks a file with checksums as one that any SQLite may write. This changes only page 1."""
-        self.execute(f"PRAGMA application_id = {file_header.SUSPENDED_ID}")
+        self.execute(f"PRAGMA application_id = {sql_header.SUSPENDED_ID}")
 
     def check_reserved_bytes(self) -> None:
         """Raises if SQLite has read another count of reserved bytes since the file was opened."""
@@ -208,7 +208,7 @@ class Connection:
         """Needs no lock, because SQLite changes the fields of a FileHeader by one small write."""
         if not self._native.filename:
             return None
-        return file_header.parse(self._call(self._native.read, "main", 0, 0, file_header.HEADER_BYTES)[1])
+        return sql_header.parse(self._call(self._native.read, "main", 0, 0, sql_header.HEADER_BYTES)[1])
 
     def _check_file(self, path: str) -> None:
         """Finds the damage that the extension overlooks, and stops the verification of checksums that are not kept."""
@@ -252,7 +252,7 @@ class Connection:
             if is_stale and not native.readonly("main"):
                 if native.in_transaction:
                     native.execute("ROLLBACK")
-                native.execute(f"PRAGMA application_id = {file_header.SUSPENDED_ID}")
+                native.execute(f"PRAGMA application_id = {sql_header.SUSPENDED_ID}")
         except (apsw.Error, UnicodeDecodeError) as error:
             native.execute("PRAGMA checksum_verification = ON")
             raise _translated(error) from error

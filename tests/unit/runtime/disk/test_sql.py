@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from objstore.db.connection import connect, is_busy, is_corrupt, is_missing
-from objstore.db.sql import Connection
+from objstore.runtime.disk.sql import Connection
 
 BAD_TEXT = "SELECT 'a' UNION ALL SELECT CAST(x'ff' AS TEXT)"
 
