@@ -52,7 +52,7 @@ class LocalDrive:
         reader: CachedReader,
         markers: DamageMarkers | None = None,
     ) -> None:
-        self._has_markers = (lambda: False) if markers is None else markers.exist
+        self._has_markers: Callable[[], bool] = (lambda: False) if markers is None else markers.exist
         self.reader = reader
         self.gate = DriveGate()
         self._path = f"{devices.root}/{name}"
