@@ -73,6 +73,7 @@ CASES = {
     "truncated-log": Case("single", "volume", "object header", "/plain/plain-replaced", harm=Harm.TRUNCATION),
     "bad-row": Case("single", "container database", "table object", "plain-small name", "AUTH_admin/plain"),
     "lost-root": _lost("sharded"),
+    "lost-replicas": _lost("native")._replace(layout="replicas", drives=3),
     "lost-shard": Case("single", "container database", "header", database=".shards_AUTH_admin/", harm=Harm.ZEROS),
     "lost-account": Case("single", "account database", "header", database="AUTH_admin", harm=Harm.ZEROS),
     "iam-register": Case("single", "volume", "register body", r"^/\.iam/.directories"),

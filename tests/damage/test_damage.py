@@ -36,6 +36,7 @@ SHOWN_BY = {
     "bad-row": set(),
     "lost-root": set(),
     "lost-account": set(),
+    "lost-replicas": set(),
     "lost-shard": set(),
     "iam-register": {Broken.FALSE_REFUSAL, Broken.WEAKER_PROTECTION},
     "pending-row": set(),

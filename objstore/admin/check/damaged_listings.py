@@ -73,8 +73,8 @@ def note_damaged_listing(context: CheckContext, path: str, root: str) -> None:
     if context.spool.value("SELECT 1 FROM damaged_listings WHERE path = ? AND ? IN (root, path)", path, root):
         return
     if context.options.covers(*subject_of(root)[:2]) and ("/" in path or not context.options.bucket):
-        statement = "INSERT INTO damaged_listings (path, root) VALUES (?1, ?2) ON CONFLICT (path) DO UPDATE"
-        context.spool.run(f"{statement} SET root = ?2 WHERE root = path", path, root)
+        statement = "INSERT INTO damaged_listings (path, root) VALUES (?, ?) ON CONFLICT (path) DO UPDATE"
+        context.spool.run(f"{statement} SET root = excluded.root WHERE root = path", path, root)
         context.spool.suspect(_kind_of(datadir_of(database_ring(path))), context.drives.hash_of(path), path)
 
 

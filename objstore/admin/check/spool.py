@@ -172,8 +172,8 @@ class CheckSpool:
         """Yields the hash, the policy and the path of each object and each row of a container."""
         for table in ("objects", "rows"):
             self.run(f"CREATE INDEX IF NOT EXISTS {table}_by_path ON {table} (path)")
-        own = "SELECT hash, policy, path FROM {} WHERE path > ?1 AND path < ?2"
-        return self.rows(f"{own.format('objects')} UNION {own.format('rows')}", f"{container}/", f"{container}0")
+        own = "SELECT hash, policy, path FROM {} WHERE path > ? AND path < ?"
+        return self.rows(f"{own.format('objects')} UNION {own.format('rows')}", *[f"{container}/", f"{container}0"] * 2)
 
     def suspect(self, kind: SuspectKind, key: str, path: str = "", *, reads: bool = False) -> None:
         self.run(
