@@ -10,6 +10,7 @@ from objstore.admin.reports.stored_totals import local_drives
 from objstore.config.cluster import load_cluster
 from objstore.db import second_copy
 from objstore.db.pending import codec
+from objstore.runtime.disk import sql_header
 from objstore.runtime.disk.sql_header import PageFormat
 from tests.promises import answers, features
 from tests.promises.test_stored_format import HINT, cluster_of, quarantined, restart_with
