@@ -238,8 +238,11 @@ def test_writes_splits_a_move_and_a_new_drive_cause_no_false_alarm_and_a_lost_sh
         # A queue that was created just before the stop has not been reported, so its account may not exist yet.
         report = check_store(cluster.directory.etc, grace_s=3600)
         found = {(each["kind"], each["bucket"]) for each in report["findings"]}
-        assert {("lost_listing", "plain"), ("unlisted", "plain")} <= found
-        assert {bucket for kind, bucket in found if kind.startswith("lost")} == {"plain"}, problems_in(report)
+        assert {each for each in found if each[0].startswith(("lost", "incomplete"))} == {
+            ("incomplete_listing", "plain")
+        }
+        repaired = check_store(cluster.directory.etc, grace_s=3600, repairs=True)["findings"]
+        assert [each["is_repaired"] for each in repaired if each["kind"] == "incomplete_listing"] == [True]
 
 
 def _write(bucket, is_over, written):
