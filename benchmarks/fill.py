@@ -32,7 +32,6 @@ from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.rows import merge_container_rows, merge_object_rows
-from objstore.runtime.disk.sql import Connection
 from objstore.db.sync_points import INCOMING, max_row, raise_sync_points
 from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.formats.ring_file import load
@@ -43,6 +42,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.change_tokens import STABLE_AFTER_S
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.sql import Connection
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine
 from objstore.storage.engines import EngineContext, engines_for

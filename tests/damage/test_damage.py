@@ -12,36 +12,10 @@ import pytest
 
 from tests.damage.cases import CASES
 from tests.damage.layouts import LAYOUTS
-from tests.damage.violations import Broken
 from tests.support import records
 
 ROOT = Path(__file__).parents[2]
 PATIENCE_S = 3600
-
-SHOWN_BY = {
-    "account-deleted": set(),
-    "older-version": {Broken.OLD_DATA},
-    "older-fragments": {Broken.OLD_DATA},
-    "lost-bucket": set(),
-    "lost-snapshots": set(),
-    "recreated-bucket": set(),
-    "recreated-parts": set(),
-    "damaged-manifest": {Broken.FALSE_404},
-    "spreading-quota": set(),
-    "renamed-quota": set(),
-    "postdated-quota": set(),
-    "invalid-time": set(),
-    "wrong-etag": set(),
-    "truncated-log": {Broken.OLD_DATA, Broken.FALSE_404, Broken.STATUS_OK},
-    "bad-row": set(),
-    "lost-root": set(),
-    "lost-account": set(),
-    "lost-replicas": set(),
-    "lost-shard": set(),
-    "iam-register": {Broken.FALSE_REFUSAL, Broken.WEAKER_PROTECTION},
-    "pending-row": set(),
-}
-"""The violations that each directed case still has."""
 
 
 def passes(*arguments):
@@ -54,12 +28,11 @@ def passes(*arguments):
     return {name: set(re.findall(r"^    open ([^:]+):", lines, re.MULTILINE)) for name, lines in runs}, done.stdout
 
 
-def test_the_whole_store_on_one_drive_is_clean_without_damage_and_shows_an_open_fault():
+def test_the_whole_store_on_one_drive_is_clean_without_damage_and_never_returns_an_older_version():
     runs, _ = passes("--layout", "single", "--controls", 2, "--seeds", 11, "--case", "older-version")
 
     assert runs.keys() == {"single control 2", "single seed 11", "single older-version"}
-    assert runs["single control 2"] == set()
-    assert runs["single older-version"] == SHOWN_BY["older-version"]
+    assert runs["single control 2"] == runs["single older-version"] == set()
 
 
 def test_one_bucket_on_several_drives_is_clean_without_damage_and_survives_a_damaged_account():
@@ -79,10 +52,10 @@ def test_more_seeds_have_only_open_faults(layout):
 
 
 @pytest.mark.long
-def test_each_directed_case_shows_exactly_its_open_faults():
+def test_no_directed_case_has_a_violation():
     runs, _ = passes("--case", *CASES)
 
-    assert {name.partition(" ")[2]: found for name, found in runs.items()} == SHOWN_BY
+    assert {name.partition(" ")[2]: found for name, found in runs.items()} == {name: set() for name in CASES}
 
 
 @pytest.mark.long
