@@ -169,7 +169,7 @@ class Damaged(DomainError):
     """
 
     def __init__(self, subject: str) -> None:
-        super().__init__(f"{subject} is damaged, and no intact copy is available. An operator can run objstore check.")
+        super().__init__(f"{subject} is damaged, and too few intact copies remain. An operator can run objstore check.")
 
 
 class RetryNeeded(DomainError):

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from objstore.consistency.sync_state import mark_stale
+from objstore.proxy.filter_services.bucket_names import table_of
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from tests.support.cluster import objstore, until
@@ -241,6 +242,33 @@ def test_a_repair_rebuilds_an_account_from_its_buckets(store):
     assert body.split() == [b"one", b"two"] and headers["x-account-bytes-used"] == str(2 * len(BODY))
 
 
+@pytest.mark.parametrize("is_created_again", [False, True])
+def test_an_account_that_has_vanished_with_its_second_copies_gets_its_buckets_back(store, is_created_again):
+    store.bucket("old").put()
+    store.drives.lose_database(f"/{ACCOUNT}")
+    store.drives.lose_second_copies(f"/{ACCOUNT}")
+    if is_created_again:
+        until(lambda: store.cluster.request("PUT", "/new")[0] < 300, "a new bucket creates the account")
+    found = check_store(store.etc, repairs=True, grace_s=3600)["findings"]
+    assert [each["kind"] for each in found] == ["unlisted" if is_created_again else "lost_listing"]
+    store.accept()
+    until(lambda: b"old" in store.cluster.request("GET", "")[2].split(), "the bucket is listed")
+
+
+@pytest.mark.parametrize("has_second_copies", [True, False])
+def test_a_lost_table_of_names_gets_its_claims_back(store, has_second_copies):
+    store.bucket().ask("PUT")
+    table = f"/{table_of('box')}"
+    store.destroy(table)
+    if has_second_copies:
+        assert store.findings(repairs=True) == [("incomplete_listing", "", True)]
+    else:
+        store.drives.lose_second_copies(table)
+        store.accept()
+    assert store.findings() == [] and store.drives.markers() == []
+    assert store.drives.listed(table) == [f"box/{ACCOUNT}"]
+
+
 @pytest.mark.parametrize("count", [3, 4])
 def test_without_a_second_copy_an_operator_confirms_the_salvaged_settings(store, count):
     bucket = store.bucket()
@@ -249,7 +277,8 @@ def test_without_a_second_copy_an_operator_confirms_the_salvaged_settings(store,
     store.destroy("box", count)
     store.drives.lose_second_copies("box")
     assert store.findings(repairs=True, removal_age_s=0) == [("lost_listing", "", False)]
-    assert "X-Container-Sysmeta-Versions-Enabled: True" in store.accept()[""]
+    plan = store.accept()[""]
+    assert "X-Container-Sysmeta-Versions-Enabled: True" in plan and "s3:DeleteBucket" in plan
     until(lambda: status_of(bucket, "") == 200, "the bucket is listed")
     assert contents(bucket) == before and bucket.ask("GET", query="?policy").body == policy
 

@@ -119,7 +119,9 @@ def _account_findings(
     }
     outdated = [label for label, value in is_listed.items() if value != listing.is_live]
     is_proven = (listing.is_live or listing.is_deleted) and not context.is_rebuilt(account.path)
-    if outdated and is_proven and _is_settled(context, listing):
+    # An account that is younger than its container has been created again, and no report is on its way.
+    is_recreated = not any(replicas.values()) and account.is_live and _created_after(account, newest)
+    if outdated and is_proven and (is_recreated or _is_settled(context, listing)):
         repair, evidence = partial(report_to_account, context, newest), _changed_at(newest)
         if not listing.is_live:
             kind, detail = FindingKind.OUTDATED_ROW, "it is deleted, but its account still lists it"
@@ -128,6 +130,11 @@ def _account_findings(
         else:
             kind, detail = FindingKind.UNLISTED, "its account does not list it"
         yield CheckFinding(kind, _subject(listing), detail, outdated, evidence, repair)
+
+
+def _created_after(account: ListingState, container: DatabaseDescription) -> bool:
+    is_later = all(each.put_timestamp > container.put_timestamp for each in account.replicas.values())
+    return is_later and not account.path.startswith(SYSTEM_ACCOUNT)
 
 
 def _shard_findings(context: CheckContext, listing: ListingState, root: ListingState) -> Iterator[CheckFinding]:

@@ -17,16 +17,17 @@ from objstore.admin.check.context import CheckContext
 from objstore.admin.check.drives import RingDrive, database_ring, datadir_of, ring_of_datadir
 from objstore.admin.check.findings import AcceptableLoss, CheckFinding, FindingKind, FindingSeverity
 from objstore.admin.check.listings import ListingState, newest_row
+from objstore.admin.check.lost_claims import is_table_of_names, missing_claims
 from objstore.admin.check.lost_settings import proposed_settings, salvaged_settings, with_settings
 from objstore.admin.check.markers import DriveMarkers, create_markers, end_markers, read_markers
-from objstore.admin.check.rebuild import restore_container_rows, restore_object_rows
+from objstore.admin.check.rebuild import restore_claims, restore_container_rows, restore_object_rows
 from objstore.admin.check.references import has_objects
 from objstore.admin.check.repairs import push_database, report_to_account
 from objstore.admin.check.spool import Suspect
 from objstore.admin.check.subjects import CheckSubject, subject_of
 from objstore.consistency.quorum import majority
 from objstore.core.http.headers import title
-from objstore.core.names import SHARDS_PREFIX, quoted
+from objstore.core.names import SHARDS_PREFIX, SYSTEM_ACCOUNT, quoted
 from objstore.core.snapshots import catalog_of
 from objstore.db import metadata as meta
 from objstore.db.stat_times import NEVER
@@ -117,7 +118,7 @@ class _DamagedListing:
             detail = "some replicas have lost rows, and replication restores them from the others"
             return replace(self._finding(FindingKind.DAMAGED_COPY, detail), repair=self._rebuild)
         detail = "too few replicas have all its rows"
-        if "/" in path and not has_objects(self.root.path):
+        if "/" in path and not has_objects(self.root.path) and not is_table_of_names(path):
             return self._lost(detail, AcceptableLoss(_OF_QUEUE, "", self._rebuild))
         if self.context.spool.value(_NAMELESS, "/" not in path):
             detail += "; it can be repaired once the losses without a name are accepted, because they may belong to it"
@@ -178,6 +179,8 @@ class _DamagedListing:
     def _restore_rows(self, listing: ListingState) -> bool:
         if "/" not in listing.path:
             return restore_container_rows(self.context, listing)
+        if is_table_of_names(listing.path):
+            return restore_claims(self.context, listing)
         root = listing if self.root.path == listing.path else self._read(self.root.path)
         return not has_objects(root.path) or restore_object_rows(self.context, listing, root)
 
@@ -217,13 +220,16 @@ class _DamagedListing:
 
     def _contents(self) -> str:
         spool, path = self.context.spool, self.listing.path
+        if is_table_of_names(path):
+            return "buckets need it" * bool(self.markers and any(missing_claims(self.context, path)))
         if "/" in path:
             return "it has objects" * bool(spool.value("SELECT 1 FROM used_containers WHERE path = ?", path))
         found = spool.rows("SELECT DISTINCT path FROM replicas WHERE path > ? AND path < ?", f"{path}/", f"{path}0")
         live = (each for (each,) in found if self.context.scanned(each).is_live)
         # The first container of a system account exists before its report creates the account.
         changes = (newest.put_timestamp for each in live if (newest := self.context.scanned(each).newest))
-        return "it has buckets" * any(self.markers or self.context.is_settled(each) for each in changes)
+        is_certain = self.markers or not path.startswith(SYSTEM_ACCOUNT)
+        return "it has buckets" * any(is_certain or self.context.is_settled(each) for each in changes)
 
     def _create_markers(self) -> bool:
         members, datadir = self.context.listings.members(self.listing.path), datadir_of(self._ring)

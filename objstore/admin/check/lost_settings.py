@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from objstore.admin.check import versions
@@ -13,6 +14,7 @@ from objstore.admin.check.facts import facts_about
 from objstore.core import uploads
 from objstore.core.entries import HAS_ENTRIES, HIDES_VERSIONS, SHARES_BODIES, entry_id, may_have_entries
 from objstore.core.http.headers import title
+from objstore.core.long_values import joined, piece_names
 from objstore.core.names import RESERVED, SYSTEM_ACCOUNT, quoted
 from objstore.core.object_lock import ACCOUNT_LOCKS, BUCKET_LOCK, VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG, CATALOG_NAME, snapshots_container
@@ -24,6 +26,7 @@ from objstore.wire.check import CheckOperation, DatabaseSettings, ListedRow
 
 _is_secret = re.compile(r"(?i)-key(-2)?\Z|secret").search
 """The keys of temporary URLs and of container sync."""
+_is_long_value = re.compile(r"[0-9]+:eN").match
 _LOST_OF_BUCKET = (
     "Its policy, ACL, public access block, default encryption, object lock settings, quota, lifecycle rules, trash, "
     "replication, notifications, CORS rules, website and tags are gone; set them again before clients write."
@@ -76,7 +79,13 @@ def proposed_settings(
 
 def with_settings(text: str, settings: DatabaseSettings) -> str:
     """Appends a line for each item of metadata. The values of secrets are left out."""
-    items = sorted((name, value) for name, (value, _) in (settings.metadata or {}).items() if value)
+    values = {name: value for name, (value, _) in (settings.metadata or {}).items() if value}
+    for name in [each for each, value in values.items() if _is_long_value(value)]:
+        with suppress(ValueError):  # A damaged value is shown as it is stored.
+            pieces = piece_names(name, values[name])
+            values[name] = joined(name, values) or ""
+            values = {each: value for each, value in values.items() if each not in pieces[1:]}
+    items = sorted(values.items())
     shown = ((name, "(secret)" if _is_secret(name) else value.replace("\n", " ")) for name, value in items)
     return "\n".join([text, *(f"{name}: {value}" for name, value in shown)])
 

@@ -15,6 +15,7 @@ from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import describe, look_up
 from objstore.admin.check.drives import CONTAINER_RING, RESPONSE_S, RingDrive
 from objstore.admin.check.listings import ListingState, ShardBounds
+from objstore.admin.check.lost_claims import missing_claims
 from objstore.admin.check.repairs import report_to_account, row_for
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
@@ -61,6 +62,12 @@ def restore_container_rows(context: CheckContext, account: ListingState) -> bool
         if not all(replicas.get(drive) for replicas in stored.values() for drive in members):
             return False
     return True
+
+
+def restore_claims(context: CheckContext, table: ListingState) -> bool:
+    """Returns whether every replica of a table of bucket names has stored the missing claims."""
+    batches = _batches(missing_claims(context, table.path))
+    return all(_send(context, table.path, drive, rows) for rows in batches for drive in table.replicas)
 
 
 def _send(context: CheckContext, path: str, drive: RingDrive, rows: Sequence[ContainerUpdate]) -> bool:

@@ -66,7 +66,7 @@ def plan_lines(summary: Json, findings: Iterable[Json]) -> Iterator[str]:
         yield f"Accepting {count} cannot be undone. First reconnect every drive that may have a copy."
         yield "Replication targets and the second site keep their copies, so you can copy those back afterwards."
     else:
-        yield "Nothing is known to be lost for good."
+        yield "No loss can be accepted yet." if left else "Nothing is known to be lost for good."
     yield from (f"Not in the plan: {_counted(count, 'finding')} that {why}." for why, count in sorted(left.items()))
 
 

@@ -18,6 +18,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -156,7 +157,7 @@ class ClaimedNames:
         """Claims the name and returns its owner, or None if the claim could not be stored. Raises _TooFew."""
         now = self._services.clock.now()
         own = _Claim(now.isoformat, account)
-        row = ContainerUpdate("PUT", ACCOUNT, _place(bucket), f"{bucket}/{account}", 0, now, 0, ROW_TYPE, EMPTY_ETAG)
+        row = claim_row(bucket, account, now)
         replies = self._rows.claim(row)
         statuses = {reply.status if isinstance(reply, Reply) else None for reply in replies}
         if statuses == {HTTPStatus.CREATED}:
@@ -217,7 +218,16 @@ class ClaimedNames:
     def _valid_claims(self, environ: Environ, bucket: str, claims: list[_Claim]) -> list[_Claim]:
         """Returns the claims whose container exists or may still be created. Raises Damaged or _TooFew."""
         oldest = Timestamp(self._services.clock.now().ticks - int(_CREATION_S * 100_000)).isoformat
-        return [claim for claim in claims if claim.at > oldest or self._may_exist(environ, claim.account, bucket)]
+
+        def is_valid(claim: _Claim) -> bool:
+            if claim.at <= oldest:
+                return self._may_exist(environ, claim.account, bucket)
+            if _has_no_database(self._infos.container(environ, claim.account, bucket)):
+                with suppress(_TooFew):
+                    self._may_exist(environ, claim.account, bucket)  # A new container can be lost too.
+            return True
+
+        return list(filter(is_valid, claims))
 
     def _may_exist(self, environ: Environ, account: str, bucket: str) -> bool:
         """Raises Damaged if no replica has the container, although its account lists it. Raises _TooFew."""
@@ -249,6 +259,15 @@ class ClaimedNames:
         life_s = _UNKNOWN_S if owner is None else _KNOWN_S
         self._known[bucket] = _Known(owner, self._services.clock.monotonic() + life_s, generation)
         return owner
+
+
+def claim_row(bucket: str, account: str, at: Timestamp) -> ContainerUpdate:
+    return ContainerUpdate("PUT", ACCOUNT, _place(bucket), f"{bucket}/{account}", 0, at, 0, ROW_TYPE, EMPTY_ETAG)
+
+
+def table_of(bucket: str) -> str:
+    """Returns the path of the container that has a name's claims."""
+    return f"{ACCOUNT}/{_place(bucket)}"
 
 
 def _has_no_database(info: ContainerInfo) -> bool:

@@ -315,8 +315,9 @@ def test_a_lost_root_keeps_its_shards(make):
     assert world.keys() == ["c", "secret"]
 
 
-def test_the_account_is_the_witness_of_a_bucket_that_has_vanished_without_a_copy(make, monkeypatch):
-    monkeypatch.setattr(bucket_names, "_CREATION_S", 0.0)
+@pytest.mark.parametrize("creation_s", [0.0, 3600.0], ids=["old claim", "new claim"])
+def test_the_account_is_the_witness_of_a_bucket_that_has_vanished_without_a_copy(make, monkeypatch, creation_s):
+    monkeypatch.setattr(bucket_names, "_CREATION_S", creation_s)
     world = make(1, 5)
     world.harm(remove_directory)
     replies = [world.bucket("GET", "/a"), world.bucket("PUT"), world.bucket("PUT", who="alt:owner")]
