@@ -57,7 +57,7 @@ PARTS_PREFIX, _MANIFEST = f"{RESERVED}part{RESERVED}", "m"
 _RELEASE_PREFIX = f"{RESERVED}release{RESERVED}"
 _NATIVE_SUFFIX = "00000005"
 _is_id = re.compile(r"[0-9a-f]{32}").fullmatch
-_replacements = re.compile(r"([0-9]+):([0-9]+)").findall
+_replacements = re.compile(r"([0-9]{1,5}):([0-9]{1,20})").findall
 
 
 class PartReplaced(DomainError):

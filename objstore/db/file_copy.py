@@ -62,7 +62,7 @@ def snapshot(source: str, target: str, is_urgent: bool = False) -> None:
     try:
         with closing(connect(target, create=True)) as writer:
             writer.execute("PRAGMA synchronous = OFF")  # The copy is not used after a crash.
-            retry_while_busy(lambda: reader.backup(writer), time.sleep)
+            retry_while_busy(lambda: reader.backup(writer, sleep=None), time.sleep)
     except sqlite3.Error as error:
         if error.sqlite_errorcode != sql.WRONG_CHECKSUM:
             raise

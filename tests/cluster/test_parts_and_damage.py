@@ -126,6 +126,7 @@ def open_without_its_row(bucket, drives):
 def recreated_bucket(bucket, drives):
     upload, _ = old_version(bucket)
     drives.lose_database(bucket.name)
+    drives.lose_second_copies(bucket.name)
     until(
         lambda: bucket.cluster.request("PUT", f"/{bucket.name}", headers={"X-Storage-Policy": bucket.policy})[0] < 300,
         "the bucket",

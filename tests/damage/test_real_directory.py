@@ -44,6 +44,7 @@ def test_only_real_processes_and_damage_create_the_kinds_that_no_seed_chooses():
     assert {each.name for each in KINDS if not each.weight} == {
         *SUPERVISORS_KINDS,
         "quarantined file",
+        "damage marker",
         "damaged configuration",
     }
 

@@ -22,6 +22,7 @@ from objstore.admin.check.references import MANIFEST_FLAG, OVERRIDES
 from objstore.admin.check.repairs import push_database
 from objstore.admin.check.spool import SuspectKind
 from objstore.admin.check.subjects import CheckSubject, subject_of
+from objstore.consistency.quorum import majority
 from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.stubs import STUB
 from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow, ReplicaDescription, RowContents
@@ -162,7 +163,7 @@ def _digest(size: int, etag: str) -> int:
 def _of_majority(values: Collection[T], replica_count: int) -> T | None:
     """Returns the value that all of these have, or else that of most of a database's replicas, or None."""
     ((value, count),) = Counter(values).most_common(1)
-    return value if count == len(values) or 2 * count > replica_count else None
+    return value if count == len(values) or count >= majority(replica_count) else None
 
 
 def _correct(context: CheckContext, operation: CheckOperation, calls: Mapping[RingDrive, Mapping[str, Any]]) -> None:

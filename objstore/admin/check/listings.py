@@ -13,6 +13,7 @@ from itertools import starmap
 from typing import Any, NamedTuple
 
 from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, ClusterDrives, RingDrive, database_ring
+from objstore.consistency.quorum import majority
 from objstore.core.bucket_move import MOVE_HEADER, parse_move
 from objstore.core.entry_bounds import routing_name
 from objstore.wire.check import AUDITS, CheckOperation, DatabaseDescription, ListedRow, RowContents
@@ -67,7 +68,7 @@ class ListingState:
         if self.newest is None or not self.newest.is_deleted:
             return False
         has_rows = "/" in self.path and any(each.object_count for each in self.replicas.values())
-        return 2 * sum(each.is_deleted for each in self.replicas.values()) > len(self.replicas) and not has_rows
+        return sum(each.is_deleted for each in self.replicas.values()) >= majority(len(self.replicas)) and not has_rows
 
     @property
     def is_listed(self) -> bool:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import errno
 import os
 import sqlite3
+import time
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
@@ -168,11 +169,32 @@ class Connection:
             copy.deserialize(self.serialize())
             yield from copy.iterdump()
 
-    def backup(self, target: Connection) -> None:
-        """Copies all pages to another database. Unlike sqlite3, it does not wait for a lock."""
+    def backup(
+        self,
+        target: Connection | sqlite3.Connection,
+        *,
+        pages: int = -1,
+        progress: Callable[[int, int, int], object] | None = None,
+        name: str = "main",
+        sleep: float | None = 0.25,
+    ) -> None:
+        """Copies all pages to another database. With sleep=None, it raises instead of waiting for a lock."""
+        if isinstance(target, sqlite3.Connection):
+            with closing(sqlite3.connect(":memory:")) as copy:
+                copy.deserialize(self._call(self._native.serialize, name))
+                return copy.backup(target, pages=pages, progress=progress, sleep=sleep or 0.0)
         try:
-            with target._native.backup("main", self._native, "main") as backup:
-                backup.step()
+            with target._native.backup("main", self._native, name) as backup:
+                while not backup.done:
+                    try:
+                        status = sqlite3.SQLITE_DONE if backup.step(pages or -1) else sqlite3.SQLITE_OK
+                    except (apsw.BusyError, apsw.LockedError):
+                        if sleep is None:
+                            raise
+                        status = sqlite3.SQLITE_BUSY
+                        time.sleep(sleep)
+                    if progress is not None:
+                        progress(status, backup.remaining, backup.page_count)
         except apsw.Error as error:
             self._fail(error)
 
