@@ -241,6 +241,8 @@ def test_a_damaged_root_that_looks_deleted_keeps_its_shards(bucket, nodes, count
     )
     bucket.world.restart(reclaim_age=0)
     bucket.world.run()
+    if count == 1:  # The replica gets its settings back, so the empty shards may have been merged.
+        shards = bucket.world.map(ROOT).shards
     assert {head.status for each in shards for head in bucket.world.peers.request(each.name, "HEAD")} == {204}
 
 
