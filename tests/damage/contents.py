@@ -19,6 +19,7 @@ from objstore.db.pending.codec import items_of
 from objstore.runtime.checksum import crc32c
 from objstore.storage.packed import records
 from objstore.storage.packed.records import HEADER, HEADER_BYTES
+from tests.damage.read_errors import readable_bytes
 
 _METADATA = "user.swift.metadata"
 _TIME = slice(16)
@@ -121,7 +122,7 @@ def _sealed_digest(path: Path) -> str:
 
 def log_records(volume: Path) -> Iterator[LogRecord]:
     """Yields the records whose headers are intact, except the erased ones."""
-    data, salt, at = volume.read_bytes(), bytes.fromhex(volume.stem.partition("-")[2]), 0
+    data, salt, at = readable_bytes(volume), bytes.fromhex(volume.stem.partition("-")[2]), 0
     while 0 <= (at := data.find(salt, at)) <= len(data) - HEADER_BYTES:
         _, state, crc, kind, name_size, metadata_size, body_size, *sums, key, _ = HEADER.unpack_from(data, at)
         metadata_at = at + HEADER_BYTES + name_size

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.damage.catalogue import KINDS, FileKind, files_of, kind_of, node_of
+from tests.damage.read_errors import make_unreadable
 from tests.damage.structures import Region
 
 _BLOCK_BYTES = (512, 4096)
@@ -97,7 +98,9 @@ class Candidates:
         (first,) = chance.choices(places, weights)
         others = self.replicas_of(kind, harm, *first)
         chosen = [first, *chance.sample(others, min(len(others), drive_count - 1))]
-        return Damage(kind, harm, chosen, chance.random(), chance.randrange(8), chance.choice(_BLOCK_BYTES))
+        position, bit, size = chance.random(), chance.randrange(8), chance.choice(_BLOCK_BYTES)
+        # The kernel fails the read of a whole page, even if only one of its sectors is bad.
+        return Damage(kind, harm, chosen, position, bit, max(_BLOCK_BYTES) if harm is Harm.READ_ERROR else size)
 
     def find(self, kind_name: str, harm: Harm, structure: str, subject: str, directory: str = "") -> Damage:
         """Returns damage to the last region whose subject matches a regular expression, on every drive.
@@ -157,8 +160,6 @@ class Candidates:
             case Harm.OLDER:
                 data[:] = (self._earlier / file.relative_to(self._root)).read_bytes()
             case Harm.READ_ERROR:
-                from tests.damage.read_errors import make_unreadable  # It needs the simulator.
-
                 return make_unreadable(file, block.start, size)
             case Harm.MISSING:
                 return file.unlink()

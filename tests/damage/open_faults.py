@@ -31,6 +31,11 @@ OPEN_FAULTS = (
         "A pending file that is too short looks like one whose last append was never acknowledged.",
         False, "(truncation|missing file|older copy) in pending file:", {Broken.WRONG_LISTING, Broken.STATUS_OK},
     ),
+    OpenFault(
+        "A drive cannot tell that the file of a large object or of its POST has vanished.",
+        False, "(missing file|older copy) in (object|metadata) file:",
+        {Broken.FALSE_404, Broken.OLD_DATA, Broken.WRONG_DATA, Broken.CHECK_OK, Broken.STATUS_OK, Broken.NOT_RECOVERED},
+    ),
 )  # fmt: skip
 
 

@@ -15,8 +15,6 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from tests.sim.host import current_process
-
 _pread, _open = os.pread, io.open
 _PREAD = ctypes.CFUNCTYPE(
     ctypes.c_ssize_t, ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int64, use_errno=True
@@ -52,7 +50,17 @@ def make_unreadable(path: Path, start: int, size: int) -> None:
     _blocks[os.fstat(fd).st_ino] = _BadBlock(fd, start, _pread(fd, size, start))
 
 
+def readable_bytes(path: Path) -> bytes:
+    """Returns a file's content, with zeros in place of an unreadable block."""
+    data, block = path.read_bytes(), _blocks.get(path.stat().st_ino)
+    if block is None or not data.startswith(block.content, block.start):
+        return data
+    return data[: block.start] + bytes(len(block.content)) + data[block.start + len(block.content) :]
+
+
 def _is_unreadable(fd: int, count: int, offset: int | None) -> bool:
+    from tests.sim.host import current_process  # Other users of this module do not run in the simulator.
+
     if current_process() is None or (block := _blocks.get(os.fstat(fd).st_ino)) is None:
         return False
     offset = os.lseek(fd, 0, os.SEEK_CUR) if offset is None else offset

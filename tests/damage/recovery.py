@@ -37,6 +37,9 @@ def problems_after_recovery(cluster: SimulatedDirectory, judge: Judge) -> Iterat
     for each in accepted:
         HOST.trace(f"accepted {line_of(each)}: {each['consequence']}")
     _let_daemons_work(cluster)
+    if any(kind == "damaged" for kind, _ in cluster.status()):  # Compaction has met a damaged record.
+        cluster.check(repairs=True)
+        _let_daemons_work(cluster)
     yield from (f"check: {each}" for each in problems_in(cluster.check(), ignored=("unused", "stray_file")))
     yield from (f"status: {text}" for kind, text in cluster.status() if kind != "quarantined")
     judge.read_everything()
