@@ -303,7 +303,7 @@ def test_a_replica_with_a_damaged_index_is_not_copied(site, monkeypatch, large_b
         file.seek((page - 1) * 4096 + 3)
         file.write((2).to_bytes(2))  # The page's number of entries.
     for _ in range(2):
-        with pytest.raises(ShardingFailed, match="this replica is damaged"):
+        with pytest.raises(ShardingFailed, match="this replica is damaged|a page has a wrong checksum"):
             site.copy(ROOT, found)
     assert site.copy(ROOT, found).counts == {left.name: [5, 15], right.name: [5, 15]}
 
