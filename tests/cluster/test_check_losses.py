@@ -100,14 +100,14 @@ def test_a_repair_restores_marked_copies_and_ends_markers_that_no_copy_replaces(
     assert store.drives.markers() == [] == store.findings()
 
 
-@pytest.mark.parametrize("policy", POLICIES)
-def test_a_lost_object_gets_markers_and_its_acceptance_records_no_deletion(store, policy):
+@pytest.mark.parametrize(("policy", "count"), [*((each, 3) for each in POLICIES), ("coded", 4)])
+def test_a_lost_object_gets_markers_and_its_acceptance_records_no_deletion(store, policy, count):
     bucket = store.bucket(policy=policy)
     bucket.put("kept")
     bucket.put()
-    store.drives.lose(bucket.path(), 3)
+    store.drives.lose(bucket.path(), count)
     assert store.findings(repairs=True) == [("lost", "key", False)]
-    assert len(store.drives.markers()) == 3 and status_of(bucket) == 503
+    assert len(store.drives.markers()) == count and {status_of(bucket) for _ in range(8)} == {503}
     assert store.accept()["key"].startswith("The key gets 404, and is no longer listed.")
     assert status_of(bucket) == 404 and bucket.s3.keys("/box") == ["kept"]
     assert store.drives.markers() == store.deletions("box") == store.drives.copies(bucket.path()) == []
@@ -245,6 +245,9 @@ def test_a_repair_rebuilds_an_account_from_its_buckets(store):
 @pytest.mark.parametrize("is_created_again", [False, True])
 def test_an_account_that_has_vanished_with_its_second_copies_gets_its_buckets_back(store, is_created_again):
     store.bucket("old").put()
+    until(
+        lambda: store.findings() == [] and store.cluster.request("GET", "")[1]["x-account-bytes-used"] != "0", "a row"
+    )
     store.drives.lose_database(f"/{ACCOUNT}")
     store.drives.lose_second_copies(f"/{ACCOUNT}")
     if is_created_again:

@@ -16,8 +16,11 @@ from objstore.admin.check.context import CheckContext, StepProgress
 from objstore.admin.check.drives import RingDrive, ring_of_datadir
 from objstore.core.entries import entry_name, key_of
 from objstore.core.hashing import entry_digest, entry_ticks
+from objstore.core.policy import Policy
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.storage.resolve import data_name
 from objstore.wire.check import PAGE_ITEMS_MAX, CheckOperation
+from objstore.wire.fragments import Fragment
 
 OF_OBJECTS = "datadir LIKE 'objects%'"
 _HASHES_AT_ONCE = 1000
@@ -88,6 +91,15 @@ def read_markers(context: CheckContext, datadir: str, hashes: Sequence[str]) -> 
             for hash_hex, names in by_hash.items():
                 found[hash_hex].append(DriveMarkers(drive, datadir, hash_hex, names))
     return found
+
+
+def marker_of_data(context: CheckContext, policy: Policy, hash_hex: str, drive: RingDrive, written: Timestamp) -> str:
+    """Returns the name that a member has for a write. A read of fragments would ignore the name of a replica."""
+    if policy.erasure is None:
+        return data_name(written)
+    members = context.drives.ring(policy.ring_name).members(context.drives.partition(policy.ring_name, hash_hex))
+    index = next((each.index or 0 for each in members if each.id == drive.id), 0)
+    return data_name(written, Fragment(written, index, is_committed=True))
 
 
 def create_markers(context: CheckContext, markers: Iterable[DriveMarkers]) -> bool:

@@ -18,11 +18,12 @@ from objstore.admin.check.copies import ObjectCopies
 from objstore.admin.check.facts import ObjectFacts, read_facts
 from objstore.admin.check.findings import AcceptableLoss, CheckFinding, FindingKind
 from objstore.admin.check.lost_writes import MarkedWrite, lost_writes, prepared_count
-from objstore.admin.check.markers import DriveMarkers, create_markers, end_markers
+from objstore.admin.check.markers import DriveMarkers, create_markers, end_markers, marker_of_data
 from objstore.admin.check.repairs import restore_copies, row_for
 from objstore.admin.check.subjects import CheckSubject, subject_of
 from objstore.admin.check.unidentified import unidentified_finding
 from objstore.consistency.quorum import majority
+from objstore.core.timestamp import Timestamp
 from objstore.storage.losses import UNKNOWN_HASH
 from objstore.storage.resolve import DATA, META, TOMBSTONE
 from objstore.wire.check import CheckOperation
@@ -125,10 +126,11 @@ def _remember(context: CheckContext, facts: ObjectFacts) -> bool:
     write, holders = MarkedWrite(timestamp, DATA), state.holders if state and state.timestamp == timestamp else {}
     marked = {each.drive for each in facts.markers.get(index, ()) if write in map(MarkedWrite.of, each.names)}
     lacking = [each for each in drives.members(policy.ring_name, facts.hash_hex) if each not in {*marked, *holders}]
-    datadir = policy.directory("objects")
-    return create_markers(
-        context, [DriveMarkers(each, datadir, facts.hash_hex, [timestamp + DATA]) for each in lacking]
+    datadir, name_on = policy.directory("objects"), partial(marker_of_data, context, policy, facts.hash_hex)
+    markers = (
+        DriveMarkers(each, datadir, facts.hash_hex, [name_on(each, Timestamp.parse(timestamp))]) for each in lacking
     )
+    return create_markers(context, markers)
 
 
 def _has_majority(context: CheckContext, facts: ObjectFacts) -> bool:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 
 from objstore.admin.check.context import CheckContext, StepProgress
 from objstore.admin.check.copies import ObjectCopies, look_up
@@ -16,7 +17,14 @@ from objstore.admin.check.drives import CONTAINER_RING
 from objstore.admin.check.findings import AcceptableLoss, CheckFinding, FindingKind
 from objstore.admin.check.listings import PAGE_ROWS, ListingState
 from objstore.admin.check.lost_writes import last_post, prepared_count
-from objstore.admin.check.markers import DriveMarkers, create_markers, end_markers, note_markers, read_markers
+from objstore.admin.check.markers import (
+    DriveMarkers,
+    create_markers,
+    end_markers,
+    marker_of_data,
+    note_markers,
+    read_markers,
+)
 from objstore.admin.check.references import has_objects
 from objstore.admin.check.subjects import CheckSubject
 from objstore.consistency.quorum import majority, vouching_count
@@ -109,6 +117,10 @@ def _mark_lost(
             holders = copies.holders if names == [copies.timestamp + DATA] else {}
             lacking = [each for each in drives.members(ring, hash_hex) if each not in holders]
             markers = [DriveMarkers(each, policy.directory("objects"), hash_hex, names) for each in lacking]
+            if names[0].endswith(DATA):
+                written = Timestamp.parse(names[0].removesuffix(DATA))
+                name_on = partial(marker_of_data, context, policy, hash_hex, written=written)
+                markers = [each._replace(names=[name_on(each.drive)]) for each in markers]
             create_markers(context, markers)
             note_markers(context, markers, path)
 
