@@ -95,7 +95,8 @@ def test_rows_that_were_not_merged_yet_are_garbage(scene):
         strict=True,
     ):
         file.with_name(f"{file.name}.pending").write_bytes(content)
-    scene.ledger.put("pending", "after", b"after")
+        scene.ledger.put("pending", f"after{len(content)}", b"after")
+        scene.heal()  # Two replicas that have lost rows at once would need an operator.
     scene.ledger.delete("pending", "o01")
     scene.heal()
 
