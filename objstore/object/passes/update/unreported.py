@@ -17,13 +17,14 @@ from dataclasses import dataclass
 from itertools import islice
 
 from objstore.core.hashing import HashSecrets
+from objstore.object.updates.stored_row import stored_values
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import CONTENT_TYPE, Engines, StoredPartition, placement_of
 from objstore.storage.outbox import intent_markers, pending
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.replicas import DamagedObject, OpenReplica
-from objstore.wire.container_update import ContainerUpdate, listing_values
+from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.expiry_queue import ExpiryQueue
 
 _SCANNED_AHEAD = 100_000
@@ -120,7 +121,7 @@ class UnreportedRows:
 def _row(found: OpenReplica, policy_index: int, account: str, container: str, obj: str) -> ContainerUpdate:
     """Returns the row that the PUT, or a later POST, would have sent."""
     data, meta, times = found.data or {}, found.meta or {}, found.times
-    size, content_type, etag = listing_values(found.size, data)
+    size, content_type, etag = stored_values(found.size, data)
     return ContainerUpdate(
         "PUT", account, container, obj, policy_index, times.data,
         size, meta.get(CONTENT_TYPE, content_type) if times.content_type else content_type, etag,
