@@ -110,6 +110,12 @@ def is_native_id(text: str) -> bool:
     return text.endswith(_NATIVE_SUFFIX) and is_id(text)
 
 
+def is_upload_manifest(container: str, headers: Mapping[str, str]) -> bool:
+    """Returns whether a stored object is a completed upload or a nested manifest. Its row then has the size 0."""
+    is_of_upload = is_id(headers.get(UPLOAD_ID, "")) or bucket_of(container) is not None
+    return is_of_upload and "x-static-large-object" in headers
+
+
 def is_id(text: str) -> bool:
     return _is_id(text) is not None
 

@@ -11,14 +11,13 @@ from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.header_values import Header
 
-_MANIFEST_FLAG = "x-static-large-object"
 
-
-def stored_values(size: int, headers: Mapping[str, str], sent: Header = lambda name: None) -> tuple[int, str, str]:
+def stored_values(
+    container: str, size: int, headers: Mapping[str, str], sent: Header = lambda name: None
+) -> tuple[int, str, str]:
     """Works like listing_values(). The manifest of an upload has the size 0, which only its completion has sent."""
     size, content_type, etag = listing_values(size, headers, sent)
-    is_completed = _MANIFEST_FLAG in headers and uploads.is_id(headers.get(uploads.UPLOAD_ID, ""))
-    return 0 if is_completed else size, content_type, etag
+    return 0 if uploads.is_upload_manifest(container, headers) else size, content_type, etag
 
 
 def row_of(
@@ -28,7 +27,7 @@ def row_of(
     if isinstance(stored, Absent):
         assert stored.timestamp is not None, "there is a tombstone"
         return ContainerUpdate("DELETE", *path.of_object, policy_index, stored.timestamp)
-    size, content_type, etag = stored_values(stored.size, stored.headers, sent)
+    size, content_type, etag = stored_values(path.of_object[1], stored.size, stored.headers, sent)
     row = ContainerUpdate("PUT", *path.of_object, policy_index, stored.data_timestamp, size, content_type, etag)
     if stored.content_type_timestamp > stored.data_timestamp:
         row = row._replace(content_type=listed_type(stored.headers.get(CONTENT_TYPE, ""), stored.headers))

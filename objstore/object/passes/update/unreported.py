@@ -121,7 +121,7 @@ class UnreportedRows:
 def _row(found: OpenReplica, policy_index: int, account: str, container: str, obj: str) -> ContainerUpdate:
     """Returns the row that the PUT, or a later POST, would have sent."""
     data, meta, times = found.data or {}, found.meta or {}, found.times
-    size, content_type, etag = stored_values(found.size, data)
+    size, content_type, etag = stored_values(container, found.size, data)
     return ContainerUpdate(
         "PUT", account, container, obj, policy_index, times.data,
         size, meta.get(CONTENT_TYPE, content_type) if times.content_type else content_type, etag,
