@@ -149,6 +149,22 @@ def test_a_lost_post_or_tombstone_is_named_and_its_acceptance_makes_the_listing_
     assert bucket.ask("GET", "deleted").body == bucket.ask("GET", "posted").body == BODY
 
 
+def test_a_post_that_has_vanished_from_all_drives_is_found_by_its_row(store):
+    bucket, change = store.bucket(policy="files"), {"x-object-meta-state": "posted"}
+    for key in ("key", "once", "intact"):
+        bucket.put(key)
+        assert store.cluster.request("POST", f"/box/{key}", headers=change)[0] == 202
+    until(lambda: store.findings() == [], "all replicas have the POSTs")
+    for key, count in (("key", 3), ("once", 2)):
+        for file, _ in store.drives.bodies(bucket.path(key))[:count]:
+            next(Path(file).parent.glob("*.meta")).unlink()
+
+    assert [each for each in store.findings(repairs=True) if not each[2]] == [("lost", "key", False)]
+    assert [status_of(bucket, key) for key in ("key", "once", "intact")] == [503, 200, 200]
+    assert "legal hold" in store.accept()["key"]
+    assert bucket.ask("GET", "key").body == BODY
+
+
 def test_an_object_with_a_lost_part_is_given_up_with_it_but_its_other_parts_stay(store):
     bucket = store.bucket()
     upload = bucket.upload()

@@ -77,5 +77,8 @@ CASES = {
     "lost-shard": Case("single", "container database", "header", database=".shards_AUTH_admin/", harm=Harm.ZEROS),
     "lost-account": Case("single", "account database", "header", database="AUTH_admin", harm=Harm.ZEROS),
     "iam-register": Case("single", "volume", "register body", r"^/\.iam/.directories"),
+    "vanished-object": Case("single", "object file", "whole file", harm=Harm.MISSING),
+    "vanished-post": Case("single", "metadata file", "whole file", harm=Harm.MISSING),
+    "vanished-posts": Case("2+2", "metadata file", "whole file", harm=Harm.MISSING, drives=4),
     "pending-row": Case("single", "pending file", "row", "native-recent", "AUTH_admin/native", position=0.02),
 }

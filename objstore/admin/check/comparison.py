@@ -14,6 +14,8 @@ from objstore.admin.check.subjects import subject_of
 _SAME_WRITE = "rows.hash = objects.hash AND rows.policy = objects.policy AND rows.timestamp = objects.timestamp"
 _ROWS_WITHOUT_OBJECTS = f"SELECT hash, path FROM rows WHERE NOT EXISTS (SELECT 1 FROM objects WHERE {_SAME_WRITE})"
 _OBJECTS_WITHOUT_ROWS = f"SELECT hash, path FROM objects WHERE NOT EXISTS (SELECT 1 FROM rows WHERE {_SAME_WRITE})"
+_ROWS_WITHOUT_POSTS = "SELECT hash, path FROM posts"
+"""The scan of the objects has removed each POST that it has found."""
 _BROKEN_REFERENCES = f"""
 SELECT source, '' FROM refs WHERE CASE kind
     WHEN {ReferenceKind.NEEDS:d} THEN NOT EXISTS (
@@ -42,11 +44,12 @@ def compare(context: CheckContext) -> Iterator[StepProgress]:
     note_damaged_listings(context)
     suspect_markers(context)
     _compare_accounts(context)
-    for done, query in enumerate((_ROWS_WITHOUT_OBJECTS, _OBJECTS_WITHOUT_ROWS, _BROKEN_REFERENCES), 1):
+    queries = _ROWS_WITHOUT_OBJECTS, _ROWS_WITHOUT_POSTS, _OBJECTS_WITHOUT_ROWS, _BROKEN_REFERENCES
+    for done, query in enumerate(queries, 1):
         for digest, path in spool.rows(query):
             if query != _OBJECTS_WITHOUT_ROWS or not context.lacks_rows_of(path):
                 spool.suspect(SuspectKind.OBJECT, digest.hex(), path)
-        yield StepProgress(None, done / 4)
+        yield StepProgress(None, done / (len(queries) + 1))
     _pass_uses_on(context)
     unused = f"SELECT coalesce(alias, hash) FROM objects WHERE use = {SpaceUse.UNEXPLAINED:d}"
     for (digest,) in spool.rows(unused):

@@ -12,9 +12,11 @@ from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import ObjectCopies, describe, look_up
 from objstore.admin.check.drives import CONTAINER_RING
 from objstore.admin.check.listings import ListingState, ReplicaRows, newest_row
+from objstore.admin.check.lost_writes import post_in
 from objstore.admin.check.markers import DriveMarkers, read_markers
 from objstore.admin.check.references import BucketContext, ObjectMeaning, meaning_of
 from objstore.admin.check.subjects import subject_of
+from objstore.consistency.quorum import majority
 from objstore.core.entries import whole_key
 from objstore.wire.check import ListedRow
 
@@ -28,6 +30,7 @@ class ObjectFacts:
     rows: Its rows in each database that should list it.
     is_listing_known: Whether these are all its rows, because no replica is silent.
     markers: Its damage markers, by policy index.
+    listed_post: The timestamp of its last POST according to its rows, or "" if they prove none.
     """
 
     hash_hex: str
@@ -38,6 +41,7 @@ class ObjectFacts:
     rows: dict[str, ReplicaRows] = field(default_factory=dict)
     is_listing_known: bool = False
     markers: dict[int, list[DriveMarkers]] = field(default_factory=dict)
+    listed_post: str = ""
 
     @property
     def all_markers(self) -> list[DriveMarkers]:
@@ -144,3 +148,17 @@ def _read_listings(context: CheckContext, named: Sequence[ObjectFacts]) -> None:
     for each in named:
         each.rows = {path: rows[path, each.name] for path in listed[each.path]}
         each.is_listing_known = not drives.count_silent(drives.of_ring(CONTAINER_RING))
+        each.listed_post = _listed_post(context, each)
+
+
+def _listed_post(context: CheckContext, facts: ObjectFacts) -> str:
+    """Without strong consistency, a row can keep the time of a POST whose object a late DELETE has removed."""
+    drives, state = context.drives, facts.state
+    if state is None or not state.is_live or not drives.cluster.is_strong:
+        return ""
+    write, found = (state.timestamp, state.policy.index), [""]
+    for path, replicas in facts.rows.items():
+        own = (row for rows in replicas.values() for row in rows if (row.timestamp, row.policy_index) == write)
+        needed = majority(drives.replica_count(CONTAINER_RING, drives.hash_of(path)))
+        found += sorted(map(post_in, own), reverse=True)[needed - 1 : needed]
+    return max(found)

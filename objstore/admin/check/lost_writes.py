@@ -7,9 +7,10 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from objstore.admin.check.copies import ObjectCopies
-from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode
 from objstore.storage.losses import UNREADABLE
 from objstore.storage.resolve import DATA, META, TOMBSTONE, resolve
+from objstore.wire.check import ListedRow, RowContents
 
 _TIMESTAMP = re.compile(r"[0-9]{10}\.[0-9]{5}(?:_[0-9a-f]{1,16})?")
 
@@ -56,8 +57,23 @@ def lost_writes(marker_names: Iterable[str], state: ObjectCopies | None, *, is_l
 
 def last_post(copies: ObjectCopies) -> str:
     """Returns the timestamp of the newest POST on any drive, or ""."""
-    meta = resolve(name for each in copies.holdings.values() for name in each.names.split()).meta
+    posted = [each.names for each in copies.holdings.values() if META in each.names]
+    meta = resolve(name for names in posted for name in names.split()).meta if posted else None
     return "" if meta is None else meta.timestamp.internal
+
+
+def post_in(row: ListedRow) -> str:
+    """Returns the timestamp of the POST that a row has recorded, or "".
+
+    An object with an offset has been rewritten, and its new form may have taken in what a POST had changed.
+    """
+    if not row.contents or "_" in row.timestamp or (times := RowContents(*row.contents).times) == row.timestamp:
+        return ""
+    try:
+        written, _, posted = decode(times)
+    except InvalidTimestamp:
+        return ""
+    return posted.internal if posted > written else ""
 
 
 def prepared_count(copies: ObjectCopies, timestamp: str) -> int:

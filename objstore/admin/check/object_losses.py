@@ -43,7 +43,7 @@ def with_markers(context: CheckContext, facts: ObjectFacts, findings: Sequence[C
     found, lost = list(findings), _lost_writes(facts)
     if lost:  # Until the loss is accepted, the rows are the last record of it.
         found = [each for each in found if each.kind not in _OF_ROWS]
-    if facts.markers and not any(each.kind in _UNREADABLE for each in found):
+    if (facts.markers or lost) and not any(each.kind in _UNREADABLE for each in found):
         own = _marker_finding(context, facts, lost)
         found = [own, *(each for each in found if own.repair is None or each.kind not in _OF_COPIES)]
     # The repair of a corrupt copy creates its marker, and has to end it too.
@@ -72,7 +72,7 @@ def _lost_writes(facts: ObjectFacts) -> list[MarkedWrite]:
     """No read meets a marker in a policy that the bucket does not use."""
     policies, row = facts.container.policies, facts.row
     own = (each for index, some in facts.markers.items() if not policies or index in policies for each in some)
-    names = [name for each in own for name in each.names]
+    names = [name for each in own for name in each.names] + [facts.listed_post + META] * bool(facts.listed_post)
     return lost_writes(names, facts.state, is_listed=row is not None and not row.is_deleted)
 
 
@@ -118,6 +118,8 @@ def _remember(context: CheckContext, facts: ObjectFacts) -> bool:
             return False
     elif state is not None and state.is_live and not state.is_readable:
         index, timestamp = state.policy.index, state.timestamp
+    elif state is not None and (post := MarkedWrite(facts.listed_post, META)) in _lost_writes(facts):
+        return _remember_post(context, facts, state, post)
     else:
         return False
     policy = drives.cluster.policies.by_index(str(index))
@@ -131,6 +133,13 @@ def _remember(context: CheckContext, facts: ObjectFacts) -> bool:
         DriveMarkers(each, datadir, facts.hash_hex, [name_on(each, Timestamp.parse(timestamp))]) for each in lacking
     )
     return create_markers(context, markers)
+
+
+def _remember_post(context: CheckContext, facts: ObjectFacts, state: ObjectCopies, post: MarkedWrite) -> bool:
+    marked = {each.drive for each in facts.all_markers if post in map(MarkedWrite.of, each.names)}
+    datadir, names = state.policy.directory("objects"), [post.timestamp + META]
+    lacking = (each for each in context.drives.members(state.ring, facts.hash_hex) if each not in marked)
+    return create_markers(context, (DriveMarkers(each, datadir, facts.hash_hex, names) for each in lacking))
 
 
 def _has_majority(context: CheckContext, facts: ObjectFacts) -> bool:

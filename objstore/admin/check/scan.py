@@ -18,6 +18,7 @@ from objstore.admin.check.damaged_listings import note_damaged_listing
 from objstore.admin.check.deletions import note_queue_entries
 from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, RingDrive
 from objstore.admin.check.listings import ListingState, ReplicaRows, merged_rows
+from objstore.admin.check.lost_writes import last_post, post_in
 from objstore.admin.check.markers import name_markers
 from objstore.admin.check.redundancy import copy_findings
 from objstore.admin.check.references import has_objects, meaning_of
@@ -158,6 +159,10 @@ def _note_rows(context: CheckContext, listing: ListingState, replicas: ReplicaRo
         "INSERT INTO rows VALUES (?, ?, ?, ?, ?)",
         ((context.digest(path), row.policy_index, row.timestamp, path, row_digest(row)) for path, row in live),
     )
+    spool.run_many(
+        "INSERT OR REPLACE INTO posts VALUES (?, ?, ?)",
+        ((context.digest(path), posted, path) for path, row in live if (posted := post_in(row))),
+    )
     context.state.count("rows", len(live))
     started = Timestamp.from_seconds(context.state.started_s).internal
     differing = [row for row, is_agreed in merged if not is_agreed]
@@ -237,6 +242,8 @@ def _note_objects(context: CheckContext, batch: Sequence[ObjectCopies]) -> None:
             state.use((SpaceUse.UNEXPLAINED if copies.corrupt else SpaceUse.CURRENT).key, copies.used_bytes)
         else:
             compare_with_row(context, copies, path)
+            if posted := last_post(copies):
+                spool.run("DELETE FROM posts WHERE hash = ? AND timestamp <= ?", bytes.fromhex(copies.hash_hex), posted)
             objects.append(_object_row(context, copies, path, references))
             _count(context, copies)
             containers["/".join(path.split("/", 2)[:2]), copies.policy.index] += 1

@@ -19,6 +19,7 @@ CREATE TABLE IF NOT EXISTS state (json TEXT);
 CREATE TABLE IF NOT EXISTS replicas (path TEXT, drive TEXT, json TEXT, PRIMARY KEY (path, drive));
 CREATE TABLE IF NOT EXISTS containers (path TEXT PRIMARY KEY) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS rows (hash BLOB, policy INTEGER, timestamp TEXT, path TEXT, contents INTEGER);
+CREATE TABLE IF NOT EXISTS posts (hash BLOB PRIMARY KEY, timestamp TEXT, path TEXT) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS objects (
     hash BLOB, policy INTEGER, timestamp TEXT, path TEXT, bucket TEXT, use INTEGER, used_bytes INTEGER,
     alias BLOB, size INTEGER, etag TEXT, part_bytes INTEGER, PRIMARY KEY (hash, policy)) WITHOUT ROWID;
