@@ -180,6 +180,9 @@ class Trial:
         harmed = [each for each in keys if self._is_harmed(each[1])]
         if harmed and is_random and chance.random() < 0.3:
             steps.append(step("put", bucket=harmed[0][0], key=harmed[0][1], data=130))
+            if harmed[0][1] in self.expected.uploads and not self.outcome.is_tolerated:
+                current = buckets[harmed[0][0]].key(harmed[0][1]).current
+                judge.unfreed_bytes = current.size if current else 0
         for each in steps:
             judge.write(each)
         if "guarded-new" in judge.acknowledged:

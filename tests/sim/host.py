@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import gc
 import hashlib
+import io
 import os
 import random
 import sys
@@ -28,7 +29,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from heapq import heappop, heappush
-from pathlib import Path
 from typing import Any
 
 with warnings.catch_warnings():
@@ -422,6 +422,11 @@ def _install_files() -> None:
     green_fs.GreenFs = Anywhere
 
 
+def _crc_of(path: str) -> int:
+    with io.FileIO(path) as file:
+        return zlib.crc32(file.readall())
+
+
 def _install_looks() -> None:
     """Files have real modification times, so a signature has a database's contents and first-seen time instead."""
     from objstore.db import losses, on_disk
@@ -434,12 +439,12 @@ def _install_looks() -> None:
         if found is None:
             return None
         paths = [*location.files(), location.pending_path]
-        files = tuple((path, 0, zlib.crc32(Path(path).read_bytes())) for path in paths if os.path.exists(path))
+        files = tuple((path, 0, _crc_of(path)) for path in paths if os.path.exists(path))
         newest_ns = first_seen_ns.setdefault((location.directory, files), int(_wall_s() * 1e9))
         return on_disk.FileSignature(files, newest_ns)
 
     def of_file(path: str) -> tuple[str, int, int, int] | None:
-        return (path, 0, 0, zlib.crc32(Path(path).read_bytes())) if os.path.exists(path) else None
+        return (path, 0, 0, _crc_of(path)) if os.path.exists(path) else None
 
     on_disk.file_signature = look
     losses._signature = of_file
@@ -452,14 +457,15 @@ def _install_stamps() -> None:
     from objstore.runtime.disk import change_tokens
 
     def stamp_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
-        digest = hashlib.blake2b(digest_size=TOKEN_BYTES)
-        for folder, folders, names in os.walk(directory):
-            folders.sort()
-            digest.update(f"{folder.removeprefix(directory)}/{sorted(names)}".encode())
-            for name in sorted(names):
+        return hashlib.blake2b(repr(contents_of(directory)).encode(), digest_size=TOKEN_BYTES).digest()
+
+    def contents_of(directory: str) -> list[tuple[str, object]]:
+        found: list[tuple[str, object]] = []
+        with suppress(OSError), os.scandir(directory) as entries:
+            for each in entries:
                 with suppress(FileNotFoundError):
-                    digest.update(Path(f"{folder}/{name}").read_bytes())
-        return digest.digest()
+                    found.append((each.name, contents_of(each.path) if each.is_dir() else _crc_of(each.path)))
+        return sorted(found)
 
     change_tokens.change_token_of = stamp_of
     from objstore.replication import scrub
