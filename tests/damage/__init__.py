@@ -15,5 +15,5 @@ once for each layout, and each seed works on a copy (trial.py):
     cluster.py      runs every installed daemon, over more than a week, and then the check and the status
     aftermath.py    compares what the drives hold (contents.py) before the damage, after it, and in the end
 
-violations.py has the classes of violations. The command fails on any that open_faults.py does not list.
+violations.py has the classes of violations. The command fails on any that known_limits.py does not list.
 """

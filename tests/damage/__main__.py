@@ -7,7 +7,7 @@ import os
 import signal
 import sys
 import tempfile
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -19,8 +19,8 @@ if __name__ == "__main__" and os.environ.get("PYTHONHASHSEED") != "0":
 
 from tests.damage import simulation  # isort: skip  (it installs the simulator before objstore is imported)
 from tests.damage.cases import CASES
+from tests.damage.known_limits import limit_of
 from tests.damage.layouts import LAYOUTS
-from tests.damage.open_faults import is_open
 from tests.damage.store import BUCKETS
 from tests.damage.violations import Broken, Outcome
 from tests.support.memory_files import directory_for_tests
@@ -80,7 +80,7 @@ def _table(runs: list[_Run]) -> Iterator[str]:
             row = layout, _tolerance(outcome), outcome.structure, broken.value, _state(outcome, broken)
             names[row].append(name.removeprefix("seed "))
     rows = [(*row, str(len(own)), " ".join(own[:_SEEDS_SHOWN])) for row, own in sorted(names.items())]
-    rows = [("layout", "damage", "structure", "violation", "fault", "runs", "first seeds"), *rows] * bool(rows)
+    rows = [("layout", "damage", "structure", "violation", "state", "runs", "first seeds"), *rows] * bool(rows)
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     yield ""
     yield from ("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
@@ -90,8 +90,11 @@ def _totals(runs: list[_Run]) -> Iterator[str]:
     for layout in dict.fromkeys(layout for layout, *_ in runs):
         own = [outcome for each, _, outcome in runs if each == layout]
         clean, new = sum(not each.violations for each in own), sum(map(_is_new, own))
-        known = len(own) - clean - new
-        yield f"{layout}: {len(own)} runs, {clean} clean, {known} with open faults, {new} with new ones"
+        tolerated, known = sum(each.is_tolerated for each in own), len(own) - clean - new
+        yield f"{layout}: {len(own)} runs ({tolerated} tolerated), {clean} clean, {known} at known limits, {new} NEW"
+        limits = ({limit_of(each, broken) for broken, _ in each.violations} - {None} for each in own)
+        for cause, count in Counter(limit.cause for some in limits for limit in some).most_common():
+            yield f"  {count}: {cause}"
 
 
 def _tolerance(outcome: Outcome) -> str:
@@ -99,11 +102,11 @@ def _tolerance(outcome: Outcome) -> str:
 
 
 def _state(outcome: Outcome, broken: Broken) -> str:
-    return "open" if is_open(outcome, broken) else "NEW"
+    return "limit" if limit_of(outcome, broken) else "NEW"
 
 
 def _is_new(outcome: Outcome) -> bool:
-    return any(not is_open(outcome, each.broken) for each in outcome.violations)
+    return any(not limit_of(outcome, each.broken) for each in outcome.violations)
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -1,4 +1,4 @@
-"""Runs without damage are clean, and damage causes no violation beyond those of open_faults.py.
+"""Runs without damage are clean, and damage causes no violation beyond those of known_limits.py.
 
 The simulator needs a process that has not used the real clock, so each test starts one.
 """
@@ -25,7 +25,7 @@ def passes(*arguments):
     assert done.returncode == 0, (done.stdout + done.stderr)[-20_000:]
     runs = re.findall(r"^(\S+ [\w -]+): .* CPU-seconds\n((?:    .*\n)*)", done.stdout, re.MULTILINE)
     records.count("seeds", len(runs))
-    return {name: set(re.findall(r"^    open ([^:]+):", lines, re.MULTILINE)) for name, lines in runs}, done.stdout
+    return {name: set(re.findall(r"^    limit ([^:]+):", lines, re.MULTILINE)) for name, lines in runs}, done.stdout
 
 
 def test_the_whole_store_on_one_drive_is_clean_without_damage_and_never_returns_an_older_version():
@@ -44,7 +44,7 @@ def test_one_bucket_on_several_drives_is_clean_without_damage_and_survives_a_dam
 
 @pytest.mark.long
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_more_seeds_have_only_open_faults(layout):
+def test_more_seeds_meet_only_known_limits(layout):
     runs, _ = passes("--layout", layout, "--controls", "1..4", "--seeds", "1..30")
 
     assert len(runs) == 34
