@@ -25,6 +25,7 @@ import apsw.sqlite_extra
 
 from objstore.runtime.disk import sql_header
 from objstore.runtime.disk.sql_header import FileHeader, PageFormat
+from objstore.runtime.disk.sql_interface import ReleasedInterface, RowFactory
 
 Parameters = Sequence[Any] | Mapping[str, Any]
 
@@ -57,16 +58,17 @@ with closing(apsw.Connection(":memory:")) as _loader:
     apsw.sqlite_extra.load(_loader, "cksumvfs")
 
 
-class Connection:
+class Connection(ReleasedInterface):
     """A connection in autocommit mode, which any thread may use, one at a time.
 
     mode: "ro", "rw", "rwc" to create a missing file, or "immutable" to read without locks and without a journal.
     timeout_s: How long a statement waits for a lock.
     """
 
-    __slots__ = ("_native", "_reserved_bytes", "__weakref__")
+    __slots__ = ("_reserved_bytes", "__weakref__")
 
     def __init__(self, path: str | os.PathLike[str], mode: str = "rw", timeout_s: float = 0.0) -> None:
+        super().__init__()
         self._reserved_bytes: int | None = None
         name = os.fspath(path)
         name = f"./{name}" if name.startswith("file:") else name  # URIs are allowed only for VACUUM INTO.
@@ -87,19 +89,23 @@ class Connection:
 
     def execute(self, statement: str, parameters: Parameters = (), /) -> Cursor:
         try:
+            if self._isolation_level is not None:
+                self._begin_before(statement)
             return Cursor(self, self._native.execute(statement, parameters))
         except Exception as error:
             self._fail(error)
 
     def executemany(self, statement: str, rows: Iterable[Parameters], /) -> Cursor:
         try:
+            if self._isolation_level is not None:
+                self._begin_before(statement)
             return Cursor(self, self._native.executemany(statement, rows))
         except Exception as error:
             self._fail(error)
 
     def executescript(self, script: str, /) -> Cursor:
         self.commit()
-        cursor = self.execute(script)
+        cursor = Cursor(self, self._call(self._native.execute, script))
         cursor.fetchall()  # APSW pauses at each statement that returns a row.
         return cursor
 
@@ -116,14 +122,6 @@ class Connection:
     @property
     def total_changes(self) -> int:
         return int(self._call(self._native.total_changes))
-
-    @property
-    def row_factory(self) -> Callable[[Any, tuple[Any, ...]], Any] | None:
-        return self._native.row_trace
-
-    @row_factory.setter
-    def row_factory(self, factory: Callable[[Any, tuple[Any, ...]], Any] | None) -> None:
-        self._native.row_trace = _named_row if factory is sqlite3.Row else factory
 
     def commit(self) -> None:
         if self.in_transaction:
@@ -160,14 +158,6 @@ class Connection:
             return True
 
         self._native.exec_trace = None if callback is None else trace
-
-    def serialize(self) -> bytes:
-        return bytes(self._call(self._native.serialize, "main"))
-
-    def iterdump(self) -> Iterator[str]:
-        with closing(sqlite3.connect(":memory:")) as copy:
-            copy.deserialize(self.serialize())
-            yield from copy.iterdump()
 
     def backup(
         self,
@@ -285,7 +275,7 @@ class Connection:
     def _call(self, method: Callable[..., Any], *arguments: object) -> Any:
         try:
             return method(*arguments)
-        except apsw.Error as error:
+        except Exception as error:
             self._fail(error)
 
     def _fail(self, error: Exception) -> NoReturn:
@@ -304,7 +294,8 @@ class Connection:
 class Cursor:
     """The rows of a statement. The statement keeps its lock until the cursor is exhausted, closed or discarded."""
 
-    __slots__ = ("connection", "_native")
+    arraysize = 1
+    _row_factory: RowFactory | None = None
 
     def __init__(self, connection: Connection, native: apsw.Cursor) -> None:
         self.connection = connection
@@ -322,8 +313,8 @@ class Cursor:
         except Exception as error:
             self.connection._fail(error)
 
-    def fetchmany(self, size: int = 1) -> list[Any]:
-        return list(islice(self, size))
+    def fetchmany(self, size: int | None = None) -> list[Any]:
+        return list(islice(self, self.arraysize if size is None else size))
 
     def __iter__(self) -> Iterator[Any]:
         try:
@@ -335,14 +326,35 @@ class Cursor:
         return next(iter(self))
 
     def execute(self, statement: str, parameters: Parameters = (), /) -> Self:
-        self.close()
-        self._native = self.connection.execute(statement, parameters)._native
-        return self
+        return self._run(self.connection.execute, statement, parameters)
 
     def executemany(self, statement: str, rows: Iterable[Parameters], /) -> Self:
+        return self._run(self.connection.executemany, statement, rows)
+
+    def executescript(self, script: str, /) -> Self:
+        return self._run(self.connection.executescript, script)
+
+    def _run(self, method: Callable[..., Cursor], *arguments: object) -> Self:
         self.close()
-        self._native = self.connection.executemany(statement, rows)._native
+        self._native = method(*arguments)._native
+        if self._row_factory is not None:
+            self._native.row_trace = self.connection.row_trace_for(self._row_factory)
         return self
+
+    @property
+    def row_factory(self) -> RowFactory | None:
+        return self._row_factory or self.connection.row_factory
+
+    @row_factory.setter
+    def row_factory(self, factory: RowFactory | None) -> None:
+        self._row_factory = factory or (lambda cursor, values: values)
+        self._native.row_trace = self.connection.row_trace_for(self._row_factory)
+
+    def setinputsizes(self, sizes: object, /) -> None:
+        """Does nothing, as in sqlite3."""
+
+    def setoutputsize(self, size: object, column: object = None, /) -> None:
+        """Does nothing, as in sqlite3."""
 
     @property
     def rowcount(self) -> int:
@@ -400,10 +412,3 @@ def _translated(error: Exception) -> Exception:
     if any(frame.f_code.co_name.startswith("user-defined") for frame, _ in traceback.walk_tb(error.__traceback__)):
         return error_with(sqlite3.SQLITE_ERROR, f"user-defined function raised exception: {error!r}")
     return error
-
-
-def _named_row(cursor: apsw.Cursor, values: tuple[Any, ...]) -> sqlite3.Row:
-    """A Row takes its names only from a cursor of sqlite3."""
-    names = ", ".join('0 AS "{}"'.format(name.replace('"', '""')) for name, _ in cursor.get_description())
-    with closing(sqlite3.connect(":memory:")) as connection:
-        return sqlite3.Row(connection.execute(f"SELECT {names}"), values)
