@@ -8,7 +8,8 @@ replicas have backfilled it (replication/backfill.py). Its servers report this i
 
     <drive>/votes/<datadir>        <marker> <partition count of the ring> <Unix time in seconds>
                                    <partition> <partition> …                    the partitions that are in sync
-                                   <ring version> <partition> …                 optional: the moves that have arrived
+                                   <ring version> <partition> …                 or empty: the moves that have arrived
+                                   <CRC-32 of the three lines>.                 missing in files of release 0.5
     <drive>/votes/new              empty: the drive joined existing rings, and is stale unless a file says otherwise
     <recon_cache_path>/votes-<drive>-<datadir>
                                    <marker> <inode> <marker> <inode>            the last two <drive>/votes/<datadir>
@@ -26,6 +27,7 @@ from __future__ import annotations
 import errno
 import os
 import secrets
+import zlib
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -88,6 +90,11 @@ class SyncState:
 
 def _power_of(count: int) -> int:
     return max(0, count.bit_length() - 1)
+
+
+def _checksum_line(text: str) -> str:
+    """The full stop keeps the line from passing for a ring version if a line break before it is damaged."""
+    return f"{zlib.crc32(text.encode()):08x}.\n"
 
 
 NONE = SyncState()
@@ -172,7 +179,9 @@ class SyncStateStore:
         head = f"{ballot.mark} {ballot.count} {ballot.written_s:.0f}"
         text = f"{head}\n{' '.join(sorted(ballot.partitions, key=int))}\n"
         if ballot.arrived:
-            text += f"{ballot.ring_version} {' '.join(sorted(ballot.arrived, key=int))}\n"
+            text += f"{ballot.ring_version} {' '.join(sorted(ballot.arrived, key=int))}"
+        text += "\n"
+        text += _checksum_line(text)
         path = self._path(drive)
         fd, temporary = fs.open_temporary(os.path.dirname(path), prefix=f".{self._datadir}.")
         try:
@@ -205,14 +214,17 @@ class SyncStateStore:
             fs.replace_file(self._record_path(drive), " ".join(fields).encode())
 
     def _read(self, drive: str) -> SyncState:
-        """Reads the drive's file. Returns NONE if it is unreadable, belongs to another drive or is too old."""
+        """Reads the drive's file. Returns NONE if it is damaged, belongs to another drive or is too old."""
         try:
             with open(self._path(drive), encoding="ascii") as file:
                 found = os.fstat(file.fileno())
-                mark, count, written_s = file.readline().split()
-                partitions = frozenset(file.readline().split())
-                version, *arrived = file.readline().split() or ["0"]
-                ballot = SyncState(partitions, int(count), mark, float(written_s), frozenset(arrived), int(version))
+                lines, checksum = [file.readline() for _ in range(3)], file.read()
+            if checksum not in ("", _checksum_line("".join(lines))) or not lines[1].endswith("\n"):
+                return NONE
+            mark, count, written_s = lines[0].split()
+            partitions = frozenset(lines[1].split())
+            version, *arrived = lines[2].split() or ["0"]
+            ballot = SyncState(partitions, int(count), mark, float(written_s), frozenset(arrived), int(version))
         except (OSError, ValueError):
             return NONE
         recorded = self._recorded(drive)

@@ -1,4 +1,4 @@
-"""The violations that doc/known-limits.md admits. None concerns tolerated damage, and the campaign fails on any other."""
+"""The violations that doc/known-limits.md admits. None concerns tolerated damage."""
 
 from __future__ import annotations
 

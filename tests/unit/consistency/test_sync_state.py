@@ -98,6 +98,24 @@ def test_it_has_those_again_that_are_written_then(drive, what):
     assert drive.has(running) == drive.has() == [3]
 
 
+def test_no_flipped_bit_or_truncation_puts_another_partition_in_sync(drive):
+    drive.votes().write(Fs(), "d1", SyncState(frozenset({"0", "3", "12"}), 16))
+    file = drive.path / "votes" / "objects"
+    intact = file.read_bytes()
+    flips = [(at, 1 << bit) for at in range(len(intact)) for bit in range(8)]
+    damaged = [intact[:at] + bytes([intact[at] ^ bit]) + intact[at + 1 :] for at, bit in flips]
+    for content in (*damaged, *(intact[:size] for size in range(len(intact)))):
+        file.write_bytes(content)
+        state = drive.votes().ballot("d1")
+        assert state == NONE or (state.partitions, state.count) == ({"0", "3", "12"}, 16), content
+
+
+def test_a_file_without_a_checksum_is_that_of_an_earlier_release(drive):
+    file = drive.path / "votes" / "objects"
+    file.write_text("".join(file.read_text().splitlines(keepends=True)[:2]))
+    assert drive.has() == [0, 3]
+
+
 def test_a_drive_that_was_never_marked_is_in_sync_for_everything(drive):
     assert drive.has(drive.votes("containers")) == list(range(8))
     assert drive.votes("containers").ballot("d1") is None
