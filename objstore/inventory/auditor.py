@@ -1,0 +1,30 @@
+"""Assembles the auditor of one kind of database (daemon/database_auditor.py) with the parts that ask its peers."""
+
+from __future__ import annotations
+
+import logging
+from functools import partial
+
+from objstore.daemon.context import DaemonContext
+from objstore.daemon.database_auditor import AccountAuditorSettings, ContainerAuditorSettings, DatabaseAuditor
+from objstore.daemon.database_formats import FormatUpkeep
+from objstore.db.database import DatabaseKind, Databases
+from objstore.inventory.audits import has_peers
+from objstore.inventory.formats import PeerConfirmation
+
+
+def auditor_of(
+    kind: DatabaseKind, context: DaemonContext[AccountAuditorSettings] | DaemonContext[ContainerAuditorSettings]
+) -> DatabaseAuditor:
+    logger = logging.getLogger(f"objstore.{context.name}")
+    confirmation = PeerConfirmation.of(context.cluster, kind.server)
+    return DatabaseAuditor(
+        context.name,
+        Databases(kind, logger, stored_format=context.cluster.stored_format),
+        context.devices,
+        logger,
+        verify_s=context.settings.verify_s,
+        clock=context.clock,
+        formats=FormatUpkeep(confirmation),
+        has_peers=partial(has_peers, confirmation.ring),
+    )
