@@ -106,13 +106,16 @@ class KeySurvey:
             green.sleep(backoff_s(attempt - 1, 0.0) if attempt else 0.0)
         raise EntriesUnavailable
 
-    def stored_ids(self) -> dict[int, bool]:
-        """Returns each id that any member has a record of, and whether one has its entry rather than a tombstone."""
+    def stored_ids(self, least: int = 0) -> dict[int, bool]:
+        """Returns each id that any member has a record of, and whether one has its entry rather than a tombstone.
+
+        least: The lowest id of interest.
+        """
         found: dict[int, bool] = {}
         bound = ABOVE_ALL.ticks
-        while bound:
+        while bound > least:
             pages = self.pages(Timestamp(bound)).pages.values()
-            for ticks, state in (item for page in pages for item in page.states.items()):
+            for ticks, state in (item for page in pages for item in page.states.items() if item[0] >= least):
                 found[ticks] = found.get(ticks, False) or state in LIVE
             bound = max(page.lowest for page in pages)
         return found

@@ -20,11 +20,9 @@ from objstore.proxy.entries.survey import KeySurvey
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.mover.stored_name import ConversionFailed
 from objstore.proxy.shards.listing import container_listing
-from objstore.wire.entries import ABOVE_ALL, EntryState
 
 _PAGE_ROWS = 10
 """The owner is usually the first entry, because it has the id with which its upload began."""
-_LIVE = (EntryState.COMMITTED, EntryState.PREPARED)
 
 
 def possible_owners(infos: InfoCache, environ: Environ, key: Names, least: Timestamp) -> Iterator[Names]:
@@ -56,9 +54,5 @@ def _listed(infos: InfoCache, environ: Environ, key: Names, least: Timestamp) ->
 def _stored(infos: InfoCache, environ: Environ, key: Names, least: Timestamp) -> Iterator[str]:
     """A move can have put the entry into any policy that supports entries."""
     for index in sorted(infos.services.batched_policies):
-        survey, bound = KeySurvey(infos.services, environ, key, index), ABOVE_ALL.ticks
-        while bound > least.ticks:
-            pages = survey.pages(Timestamp(bound)).pages.values()
-            ids = {at for page in pages for at, state in page.states.items() if state in _LIVE and at >= least.ticks}
-            yield from (entry_name(key[2], Timestamp(at)) for at in sorted(ids))
-            bound = max(page.lowest for page in pages)
+        ids = KeySurvey(infos.services, environ, key, index).stored_ids(least.ticks)
+        yield from (entry_name(key[2], Timestamp(at)) for at in sorted(ids) if ids[at])
