@@ -25,12 +25,13 @@ STEPS = {
     "copies": "Restore or replace the unavailable nodes and drives. To list them: "
     "objstore status --cluster {directory} --all",
     "fragments": "Keep all nodes running until the fragments are restored.",
-    "lost-objects": "Reconnect any drive that was removed or replaced, or restore the objects from a backup.",
+    "lost-objects": "Reconnect any drive that was removed or replaced, or restore the objects from a backup. "
+    "The count is that of the reconstructor's last pass.",
     "node": "objstore node start --cluster {directory} {node}",
     "process": f"See why the process exits: {_WARNINGS}",
     "disk": "Check dmesg, the cable and the permissions. If the drive has failed, mount a new one in its place.",
     "empty": "Check that the correct drive is mounted. Replication will fill it.",
-    "votes": "Keep the other nodes running until the backfill has finished.",
+    "votes": "Keep all nodes running until the backfill has finished.",
     "near-full": "Add a drive: objstore drive add --cluster {directory} {node} NEW_DRIVE",
     "full": "Free space on its file system, or add a drive: objstore drive add --cluster {directory} {node} NEW_DRIVE",
     "damaged": "Replication restores what has another copy. To repair the rest, and to name what is lost: "
