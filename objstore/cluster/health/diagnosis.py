@@ -26,7 +26,7 @@ STEPS = {
     "objstore status --cluster {directory} --all",
     "fragments": "Keep all nodes running until the fragments are restored.",
     "lost-objects": "Reconnect any drive that was removed or replaced, or restore the objects from a backup. "
-    "The count is that of the reconstructor's last pass.",
+    "After an accepted loss, this clears by itself.",
     "node": "objstore node start --cluster {directory} {node}",
     "process": f"See why the process exits: {_WARNINGS}",
     "disk": "Check dmesg, the cable and the permissions. If the drive has failed, mount a new one in its place.",
