@@ -57,6 +57,7 @@ def _let_daemons_work(cluster: SimulatedDirectory) -> None:
     for daemons in (REPLICATORS, None):
         cluster.skip(120.0)
         cluster.run_daemons(daemons)
+    cluster.run_daemons(["container-updater"])  # The sharder may have merged shards that the losses have emptied.
 
 
 def _listing_problems(judge: Judge, bucket: str, keys: set[str]) -> Iterator[str]:
