@@ -78,7 +78,7 @@ def change(path: Path, entries_of: Callable[[Mapping[str, Any]], Mapping[str, ob
         path.parent.mkdir(parents=True, exist_ok=True)
         fd = _locked(path)
     try:
-        before = _content(fd)
+        before = _readable_content(fd)
         known = _parsed(before)
         for key, value in entries_of(known).items():
             if value == {}:
@@ -93,6 +93,16 @@ def change(path: Path, entries_of: Callable[[Mapping[str, Any]], Mapping[str, ob
 
 def _content(fd: int) -> bytes:
     return os.read(fd, min(os.fstat(fd).st_size, SIZE_LIMIT))
+
+
+def _readable_content(fd: int) -> bytes:
+    """A file with a bad sector counts as malformed, so that it is replaced. It would otherwise stop all reports."""
+    try:
+        return _content(fd)
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+        return b""
 
 
 def _locked(path: Path) -> int:

@@ -1,3 +1,4 @@
+import errno
 import fcntl
 import json
 import os
@@ -19,6 +20,17 @@ def test_keys_are_merged_into_what_is_there(path):
     merge(path, {"b": {"y": 2}, "c": None})
     assert read(path) == {"a": 1, "b": {"y": 2}, "c": None}
     assert path.name == "object.recon"
+
+
+def test_a_file_with_a_bad_sector_is_replaced(path, monkeypatch):
+    def fail(fd, size):
+        raise OSError(errno.EIO, "Input/output error")
+
+    merge(path, {"a": 1})
+    with monkeypatch.context() as patch:
+        patch.setattr(recon.os, "read", fail)
+        merge(path, {"b": 2})
+    assert read(path) == {"b": 2}
 
 
 def test_an_empty_object_deletes_its_key(path):
