@@ -186,10 +186,10 @@ def check_storage_class(call: S3Call) -> None:
 
 def put(call: S3Call) -> Response:
     check_storage_class(call)
-    if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:
-        raise S3Error("MissingContentLength")
     if SOURCE_HEADER in call.environ:
         return copy(call)
+    if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:
+        raise S3Error("MissingContentLength")
     condition = WriteCondition.of(call)
     facts = None if condition is None else condition.passed()
     headers = stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)

@@ -136,6 +136,7 @@ def _copy(call: S3Call, upload: str, number: int) -> Response:
         if not read.is_success:
             raise call.failure(read)
         call.payload = Payload(IteratorInput(read.body, span.size), size=span.size)
+        call.environ.pop("HTTP_TRANSFER_ENCODING", None)  # It frames the client's empty body, and not the part.
         response, etag = _store_part(call, upload, number, call.payload, kind, stored)
     finally:
         read.close()

@@ -1,0 +1,36 @@
+"""Requests that real clients and gateways send although AWS's SDKs do not, and what none of them may gain by it."""
+
+import time
+
+import pytest
+
+from tests.s3.signing import EMPTY_SHA256
+
+pytestmark = pytest.mark.cluster
+
+
+@pytest.fixture
+def stored(main, key):
+    assert main.put(key, b"content").status == 200
+    return key
+
+
+# Requests without a body
+
+
+@pytest.mark.parametrize("framing", [{}, {"Transfer-Encoding": "chunked"}], ids=["none", "chunked"])
+def test_a_request_that_takes_no_body_needs_no_length(main, stored, new_name, framing):
+    def ask(method, target, **more):
+        headers = {"Host": main.host_header, **framing} | {name.replace("_", "-"): more[name] for name in more}
+        headers |= main.signer.header(method, target, headers, EMPTY_SHA256, time.time())
+        return main.send(method, target, b"0\r\n\r\n" if framing else b"", headers)
+
+    assert ask("PUT", f"{stored}-copy", x_amz_copy_source=stored).status == 200
+    assert ask("PUT", f"{stored}?acl", x_amz_acl="private").status == 200
+    upload = ask("POST", f"{stored}-parts?uploads").xml.findtext("UploadId")
+    etag = ask("PUT", f"{stored}-parts?partNumber=1&uploadId={upload}", x_amz_copy_source=stored).xml.findtext("ETag")
+    parts = f"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part>"
+    main.ask("POST", f"{stored}-parts?uploadId={upload}", f"{parts}</CompleteMultipartUpload>".encode())
+    assert main.get(f"{stored}-copy").body == main.get(f"{stored}-parts").body == b"content"
+    bucket = f"/{new_name()}"
+    assert (ask("PUT", bucket).status, ask("DELETE", bucket).status) == (200, 204)
