@@ -78,7 +78,10 @@ class S3Settings(Settings):
     )
     location: str = setting("us-east-1", plain_text, "The region that is reported for all buckets.")
     check_region: bool = setting(
-        "no", boolean, "Whether to refuse requests that are signed for a region other than `location`."
+        "no",
+        boolean,
+        "Whether to refuse requests that are signed for a region other than `location`. ListBuckets, CreateBucket and "
+        "GetBucketLocation may still be signed for us-east-1, as for AWS's global endpoint.",
     )
     allow_signature_v2: bool | Literal["urls"] = setting(
         "urls",

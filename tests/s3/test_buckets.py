@@ -121,6 +121,13 @@ def test_a_bucket_is_made_in_whatever_region_the_client_signs_for(main, new_name
     assert main.delete(target).status == 204
 
 
+@pytest.mark.parametrize("location", ["us-west-2", "us-gov-west-1", "EU"])
+def test_a_signature_for_the_global_endpoint_creates_a_bucket_in_any_region(main, new_name, location):
+    target = f"/{new_name()}"
+    assert main.put(target, configuration(location)).status == 200
+    assert main.delete(target).status == 204
+
+
 @pytest.fixture(scope="module")
 def five(main, new_name):
     """Names of five buckets, in order, that begin alike."""

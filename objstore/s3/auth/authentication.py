@@ -37,6 +37,7 @@ from objstore.s3.auth.payload import (
 from objstore.s3.protocol import checksums
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.query import EVENT_LIST, merge_headers, query_of
+from objstore.s3.protocol.target import SUBRESOURCES, target_of
 from objstore.s3.settings import S3Settings
 
 AUTHENTICATION = "objstore.s3.authentication"
@@ -44,6 +45,8 @@ AUTHENTICATION = "objstore.s3.authentication"
 _CONTENT_SHA256 = "HTTP_X_AMZ_CONTENT_SHA256"
 _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
 _URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
+_GLOBAL_REGION = "us-east-1"
+_GLOBAL_ROUTES = (("GET", "service"), ("PUT", "bucket"), ("GET", "bucket", "location"))
 _is_for_gateway = re.compile(r"(?!aws)[a-z][a-z0-9.+-]* +\S", re.IGNORECASE).match
 """An Authorization header with the credentials of another scheme, such as Basic."""
 
@@ -87,7 +90,9 @@ class Authentication:
             raise invalid_argument("Authorization", None, why)
         merge_headers(environ)
         if authorization.startswith(s3_signing.ALGORITHM):
-            return self._version_4(environ, signature_v4.claim_of_header(authorization, environ), now_s)
+            claim = signature_v4.claim_of_header(authorization, environ)
+            has_region = not self._checks_region or not _is_global(environ, claim, query, bucket_of_host)
+            return self._version_4(environ, claim, now_s, has_region=has_region)
         if authorization.startswith("AWS4-"):
             raise S3Error(
                 "NotImplemented",
@@ -278,6 +283,18 @@ class Authentication:
             return self._keys.find(key_id)
         except UserDirectoryUnavailable:
             raise S3Error("ServiceUnavailable", "The access key could not be looked up. Try again.") from None
+
+
+def _is_global(
+    environ: Environ, claim: s3_signing.ClaimV4, query: Mapping[str, str], bucket_of_host: str | None
+) -> bool:
+    """Returns whether a request is a ListBuckets, CreateBucket or GetBucketLocation for AWS's global endpoint.
+
+    Clients send these before they know a region. Raises S3Error.
+    """
+    level = target_of(environ["PATH_INFO"], bucket_of_host).level
+    route = environ["REQUEST_METHOD"], level, *SUBRESOURCES.intersection(query)
+    return claim.region == _GLOBAL_REGION and route in _GLOBAL_ROUTES
 
 
 def _identify_assumed(key: AccessKey, assumed_by: str, environ: Environ) -> None:

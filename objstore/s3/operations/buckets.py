@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.bucket_grants import granted_buckets
 from objstore.authz.evaluation import denial_by_session, denial_on_account, session_policy_of
@@ -43,6 +45,7 @@ XML = "application/xml"
 DEFAULT_LOCATION = "us-east-1"
 _BUCKETS_MAX = 10_000
 _TAGS_OF_NEW_BUCKET = (Permission("s3:TagResource"), Permission("s3:PutBucketTagging", GrantedBy.DEFAULT))
+_is_aws_region = re.compile(r"EU|[a-z]{2,4}(-[a-z]{1,12}){1,2}-[0-9]{1,2}").fullmatch
 _POLICY = "x-storage-policy"
 _SHOWING_A_BUCKET = ("s3:ListBucket", "s3:GetBucketLocation")
 
@@ -246,13 +249,16 @@ def _check_existing_acl(call: S3Call, info: ContainerInfo) -> None:
 
 
 def _check_location(call: S3Call, location: str) -> None:
-    """Raises S3Error unless the location is the store's region or the region that the client signed for.
+    """Raises S3Error unless the location is the store's region, or one that the client's signature can request.
 
     Clients create buckets in the region that they are configured for, and by default a signature may name any region.
-    us-east-1 means the same as no location.
+    They sign for that region, or for AWS's global endpoint, which creates buckets in all regions. us-east-1 means the
+    same as no location.
     """
-    known = call.settings.location
-    if location not in ("", DEFAULT_LOCATION, known) and (call.signed is None or location != call.signed.region):
+    assert call.signed is not None
+    known, signed = call.settings.location, call.signed.region or DEFAULT_LOCATION
+    is_global = signed == DEFAULT_LOCATION and not call.settings.check_region and _is_aws_region(location)
+    if location not in ("", DEFAULT_LOCATION, known, signed) and not is_global:
         why = f"The region is {known}, not {location[:64]!r}. To choose a storage policy, use the location :POLICY."
         raise S3Error("IllegalLocationConstraintException", why)
 
