@@ -34,3 +34,13 @@ def test_a_request_that_takes_no_body_needs_no_length(main, stored, new_name, fr
     assert main.get(f"{stored}-copy").body == main.get(f"{stored}-parts").body == b"content"
     bucket = f"/{new_name()}"
     assert (ask("PUT", bucket).status, ask("DELETE", bucket).status) == (200, 204)
+
+
+# Paths
+
+
+@pytest.mark.parametrize("method", ["GET", "PUT", "POST", "DELETE"])
+@pytest.mark.parametrize("slashes", ["/", "//", "/%2F"])
+def test_a_path_without_a_bucket_is_refused(main, bucket, stored, method, slashes):
+    assert [main.ask(method, slashes + path).status for path in (stored, bucket)] == [400, 400]
+    assert main.get(stored).body == b"content"

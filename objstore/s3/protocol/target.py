@@ -61,6 +61,10 @@ def target_of(path: str, bucket_of_host: str | None) -> S3Target:
         raise S3Error("InvalidURI", "The path is not valid UTF-8.") from None
     if bucket_of_host is None:
         bucket, _, key = text.partition("/")
+        if key and not bucket:
+            raise S3Error(
+                "InvalidURI", "The path begins with two slashes. Remove the last slash of the endpoint's URL."
+            )
     else:
         bucket, key = bucket_of_host, text
     if (size := len(key.encode("utf-8", "surrogateescape"))) > KEY_BYTES_MAX:
