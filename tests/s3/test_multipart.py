@@ -169,7 +169,7 @@ def test_the_checksum_that_was_asked_for(main, key, algorithm):
     headers = main.head(key, {"x-amz-checksum-mode": "ENABLED"}).headers
     assert headers[f"x-amz-checksum-{algorithm.lower()}"] == value
     attributes = main.get(f"{key}?attributes", {"x-amz-object-attributes": "Checksum,ObjectParts,ObjectSize,ETag"})
-    assert attributes.texts(f"Checksum/Checksum{algorithm}") == [value]
+    assert attributes.texts(f"Checksum/Checksum{algorithm}") == [value.removesuffix("-1")]
     assert attributes.texts("ObjectParts/PartsCount") == ["1"] and attributes.texts("ObjectSize") == ["1"]
 
 

@@ -39,7 +39,8 @@ def read(call: S3Call) -> Response:
     if "ETag" in requested:
         content.append(("ETag", etag))
     if "Checksum" in requested and checksum is not None:
-        content.append(("Checksum", [(checksum.element, checksum.value), ("ChecksumType", checksum.type)]))
+        value = checksum.value.partition("-")[0]  # Only this operation reports the number of parts separately.
+        content.append(("Checksum", [(checksum.element, value), ("ChecksumType", checksum.type)]))
     if "ObjectParts" in requested and UPLOAD_ID in inner:
         content.append(("ObjectParts", _parts(call, inner, etag, has_checksums=checksums.is_client_requested(stored))))
     if "StorageClass" in requested:
