@@ -4,6 +4,8 @@ import time
 
 import pytest
 
+from tests.s3.differences import minio_differs
+from tests.s3.encryption import OURS, SSE, THEIRS, default, of_source, reported, set_default
 from tests.s3.signing import EMPTY_SHA256
 
 pytestmark = pytest.mark.cluster
@@ -44,3 +46,35 @@ def test_a_request_that_takes_no_body_needs_no_length(main, stored, new_name, fr
 def test_a_path_without_a_bucket_is_refused(main, bucket, stored, method, slashes):
     assert [main.ask(method, slashes + path).status for path in (stored, bucket)] == [400, 400]
     assert main.get(stored).body == b"content"
+
+
+# Copies of an object onto itself
+
+
+@pytest.mark.parametrize("expected", [{}, {SSE: "AES256"}], ids=["plain", "default"])
+@minio_differs("400 == 200", "MinIO accepts customer-provided keys only over TLS.")
+def test_a_copy_with_only_the_key_of_its_source_gets_the_default_encryption(main, empty_bucket, expected):
+    key = f"{empty_bucket}/k"
+    assert main.put(key, b"secret", OURS).status == 200
+    if expected:
+        assert set_default(main, empty_bucket, default("AES256")).status == 200
+    for wrong in ({}, of_source(THEIRS)):
+        assert main.put(key, headers={"x-amz-copy-source": key, **wrong}).status in (400, 403)
+        assert main.get(key).status == 400
+    assert main.put(key, headers={"x-amz-copy-source": key, **of_source(OURS)}).status == 200
+    answer = main.get(key)
+    assert (answer.body, reported(answer)) == (b"secret", expected)
+
+
+@pytest.mark.parametrize(
+    ("change", "header", "value"),
+    [
+        ({"x-amz-checksum-algorithm": "CRC32"}, "x-amz-checksum-crc32", "/sUwqQ=="),
+        ({"x-amz-tagging-directive": "REPLACE", "x-amz-tagging": "a=1"}, "x-amz-tagging-count", "1"),
+    ],
+    ids=["checksum", "tags"],
+)
+@minio_differs("400 == 200", "MinIO refuses the copy, although its meaning is clear.")
+def test_a_copy_onto_itself_may_change_only_one_attribute(main, stored, change, header, value):
+    assert main.put(stored, headers={"x-amz-copy-source": stored, **change}).status == 200
+    assert main.head(stored, {"x-amz-checksum-mode": "ENABLED"}).headers[header] == value

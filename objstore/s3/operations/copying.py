@@ -13,7 +13,7 @@ from objstore.core.http.headers import header_name, title
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.snapshots import parse_alias
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import DELETE_MARKER, UPLOAD_FOOTERS
+from objstore.http.wsgi.environ import DELETE_MARKER, READ_KEY, UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import COPY_OBSERVER
 from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
@@ -125,8 +125,13 @@ def copy(call: S3Call) -> Response:
 
 
 def _changes_storage(call: S3Call) -> bool:
-    """Returns whether a copy has a storage class, a website redirect or an encryption of its own."""
-    if "HTTP_X_AMZ_STORAGE_CLASS" in call.environ or uninherited_headers(call.environ) or encryption.is_stated(call):
+    """Returns whether a copy changes the storage class, website redirect, tags, checksum or encryption."""
+    environ = call.environ
+    if "HTTP_X_AMZ_STORAGE_CLASS" in environ or uninherited_headers(environ) or encryption.is_stated(call):
+        return True
+    if environ.get("HTTP_X_AMZ_TAGGING_DIRECTIVE") == "REPLACE" or checksums.requested_algorithm(environ):
+        return True
+    if environ.get(READ_KEY) is not None:  # The copy does not inherit the customer's key of its source.
         return True
     return default_encryption(call.known_sysmeta) is not None
 
