@@ -61,8 +61,8 @@ from objstore.s3.website.endpoint import WebsiteRequest
 from objstore.s3.website.hosts import route_of_host
 
 _SWIFT_PREFIX = "/v1/"
-_SWIFT_HEADERS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_AUTH_USER", "HTTP_X_STORAGE_USER")
-"""Headers that only clients of the Swift API send."""
+_SWIFT_HEADERS = frozenset({"HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_AUTH_USER", "HTTP_X_STORAGE_USER"})
+"""The headers with which clients of the Swift API identify themselves. They mean nothing in an S3 request."""
 _NO_ROUTE = title(NO_ROUTE)
 
 
@@ -94,18 +94,17 @@ class S3:
         if is_signed(environ):
             return self._serve(environ, start_response, bucket)
         name = _anonymous_bucket(environ, bucket)
-        if name is None:
+        if name is None or not _SWIFT_HEADERS.isdisjoint(environ):
             is_for_service = environ["PATH_INFO"] == "/" and bucket is None
             if is_for_service and (_is_unsigned_sts_request(environ) or self._is_default_preflight(environ)):
                 return self._serve(environ, start_response, None)
             response = self._iam.intercept(environ, self._authentication)
-            if response is None and environ.get("HTTP_AUTHORIZATION") and not _is_for_swift(environ, bucket):
+            if response is None and _may_be_for_s3(environ, bucket, name):
                 return self._serve_if_unrouted(environ, start_response, bucket)
             return (self._swift_app if response is None else response)(environ, start_response)
-        names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
         # With domain_remap the host may name an account, and the path one of its containers that is a bucket as well.
         is_ambiguous = capabilities.is_registered("domain_remap") or _may_be_for_endpoint(environ)
-        if bucket is not None or (not is_ambiguous and names is not None and _has_owner(names, environ, name)):
+        if bucket is not None or (not is_ambiguous and _has_owner(environ, name)):
             return self._serve(environ, start_response, bucket)
         return self._serve_if_unrouted(environ, start_response, None)
 
@@ -149,6 +148,8 @@ class S3:
         is_admin: bool = False,
     ) -> Iterable[bytes]:
         environ[keys.IS_S3] = True
+        for key in _SWIFT_HEADERS & environ.keys():
+            del environ[key]  # Subrequests would inherit a token.
         if is_website and bucket is not None:
             response = WebsiteRequest(self._app, environ, bucket, self._settings).respond()
         elif is_admin:
@@ -247,9 +248,15 @@ def _is_form_upload(environ: Environ, target: S3Target, query: Mapping[str, str]
     return is_for_bucket and is_form(environ.get("CONTENT_TYPE", ""))
 
 
-def _is_for_swift(environ: Environ, bucket_of_host: str | None) -> bool:
-    is_swift_path = bucket_of_host is None and environ["PATH_INFO"].startswith(_SWIFT_PREFIX)
-    return is_swift_path or any(key in environ for key in _SWIFT_HEADERS)
+def _may_be_for_s3(environ: Environ, bucket_of_host: str | None, name: str | None) -> bool:
+    """Returns whether S3 handles an unsigned request that has a token or names no bucket, if nothing else does.
+
+    Applications send tokens of their own in the headers of the Swift API, also when they fetch public objects.
+    """
+    path: str = environ["PATH_INFO"]
+    if not _SWIFT_HEADERS.isdisjoint(environ):
+        return name is not None and not is_endpoint_path(path) and _has_owner(environ, name)
+    return bool(environ.get("HTTP_AUTHORIZATION")) and not (bucket_of_host is None and path.startswith(_SWIFT_PREFIX))
 
 
 def _may_be_for_endpoint(environ: Environ) -> bool:
@@ -263,8 +270,6 @@ def _may_be_for_endpoint(environ: Environ) -> bool:
 
 def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | None:
     """Returns the bucket that an unsigned request would name, existing or not. Returns None if it cannot be for S3."""
-    if _is_for_swift(environ, bucket_of_host):
-        return None
     if bucket_of_host is not None:
         return bucket_of_host if _names_bucket(bucket_of_host) else None
     first = environ["PATH_INFO"][1:].partition("/")[0]
@@ -303,9 +308,10 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     return lambda app: S3(app, settings)
 
 
-def _has_owner(names: BucketNames, environ: Environ, bucket: str) -> bool:
+def _has_owner(environ: Environ, bucket: str) -> bool:
     """Returns False if that is unknown. The S3 operation then reports it, unless another filter has the path."""
+    names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
     try:
-        return names.owner(environ, bucket) is not None
+        return names is not None and names.owner(environ, bucket) is not None
     except (Damaged, RetryNeeded):
         return False

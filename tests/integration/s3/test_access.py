@@ -22,6 +22,21 @@ def site(nodes):
     return Site(nodes.proxy())
 
 
+@pytest.mark.parametrize("header", ["x_auth_token", "x_storage_token", "x_auth_user"])
+def test_a_token_neither_hides_a_public_object_nor_identifies_an_s3_client(site, header):
+    bucket = site.bucket()
+    site.s3(MAIN, "PUT", f"/{bucket}/public", b"x", x_amz_acl="public-read")
+    site.s3(MAIN, "PUT", f"/{bucket}/AUTH_main/b/c", b"x", x_amz_acl="public-read")
+    site.s3(MAIN, "PUT", f"/{bucket}/private", b"x")
+    valid = site.get("/auth/v1.0", {"x-auth-user": MAIN, "x-auth-key": "secret"}).headers["x-auth-token"]
+    for token in ("of an application", "eyJhbGciOiJub25lIn0.e30.", "", valid):
+        for key in ("public", "AUTH_main/b/c"):
+            assert site.s3(STRANGER, "GET", f"/{bucket}/{key}", **{header: token}).body == b"x"
+        for who in (STRANGER, ALT):
+            for method, path in (("GET", "/private"), ("GET", ""), ("GET", "?policy"), ("DELETE", "/public")):
+                assert site.s3(who, method, f"/{bucket}{path}", **{header: token}).status == 403
+
+
 def test_a_bucket_is_private(site):
     name = site.bucket()
     assert site.s3(MAIN, "PUT", f"/{name}/o", b"mine").status == 200
