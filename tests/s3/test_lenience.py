@@ -78,3 +78,27 @@ def test_a_copy_with_only_the_key_of_its_source_gets_the_default_encryption(main
 def test_a_copy_onto_itself_may_change_only_one_attribute(main, stored, change, header, value):
     assert main.put(stored, headers={"x-amz-copy-source": stored, **change}).status == 200
     assert main.head(stored, {"x-amz-checksum-mode": "ENABLED"}).headers[header] == value
+
+
+# Signature version 2
+
+
+def sent_as(client, method, signed_target, target, headers=None):
+    """Sends `target` with the signature of version 2 for `signed_target`."""
+    signature = client.signer.url_v2(method, signed_target, {}, 60, time.time()).removeprefix(signed_target)[1:]
+    return client.send(method, f"{target}{'&' if '?' in target else '?'}{signature}", b"", headers)
+
+
+@pytest.mark.parametrize(("signed", "sent"), [("", "="), ("", ""), ("=", "=")])
+@minio_differs("403 == 200", "MinIO refuses a signed equals sign, whose meaning is clear.", cases="^=-=$")
+def test_an_empty_value_of_a_subresource_need_not_be_signed(main, stored, signed, sent):
+    assert sent_as(main, "GET", f"{stored}?tagging{signed}", f"{stored}?tagging{sent}").status == 200
+    begun = sent_as(main, "POST", f"{stored}?uploads{signed}", f"{stored}?uploads{sent}")
+    assert begun.status == 200
+    main.delete(f"{stored}?uploadId={begun.xml.findtext('UploadId')}")
+
+
+@pytest.mark.parametrize(("signed", "sent"), [("", "?tagging="), ("?tagging", ""), ("?versionId", "?versionId=null")])
+def test_a_subresource_itself_is_always_signed(main, stored, signed, sent):
+    assert sent_as(main, "DELETE", stored + signed, stored + sent).code == "SignatureDoesNotMatch"
+    assert main.get(stored).status == 200

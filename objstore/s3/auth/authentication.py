@@ -9,11 +9,12 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import lru_cache, partial
+from itertools import product
 from typing import NamedTuple
 
 from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnavailable
@@ -185,15 +186,10 @@ class Authentication:
         content = content or _content(environ, is_required=claim.lifetime_s is None)
         canonical = signature_v4.canonical_request(claim, environ, content)
         text = s3_signing.string_to_sign(claim, canonical)
-        try:
-            _compare(s3_signing.signature(key.secret, claim, text), claim, text, canonical)
-        except S3Error:
-            if EVENT_LIST not in query_of(environ).values:
-                raise
-            # MinIO's client for Go signs the event types in the order in which it sends them.
-            canonical = signature_v4.canonical_request(claim, environ, content, sorts_values=False)
-            text = s3_signing.string_to_sign(claim, canonical)
-            _compare(s3_signing.signature(key.secret, claim, text), claim, text, canonical)
+        if not _matches(s3_signing.signature(key.secret, claim, text), claim.signature):
+            texts = (s3_signing.string_to_sign(claim, each) for each in _variants_v4(claim, environ, content))
+            if not any(_matches(s3_signing.signature(key.secret, claim, each), claim.signature) for each in texts):
+                raise _mismatch(claim, text, canonical)
         signer = None
         if content in SIGNED_CHUNKS:
             chunk_key = s3_signing.signing_key(key.secret, claim.date, claim.region)
@@ -240,11 +236,9 @@ class Authentication:
         if bucket_of_host:
             path = f"/{bucket_of_host}{path}"
         text = signature_v2.string_to_sign(claim, environ, path)
-        is_bucket_path = not bucket_of_host and environ["PATH_INFO"].count("/") == 1 and path != "/"
-        if is_bucket_path and not _matches(signature_v2.signature(key.secret, text), claim.signature):
-            # boto3 sends /bucket and signs /bucket/. Both paths name the bucket.
-            text = signature_v2.string_to_sign(claim, environ, f"{path}/")
-        _compare(signature_v2.signature(key.secret, text), claim, text)
+        if not _is_signed_v2(key, claim, text):
+            if not any(_is_signed_v2(key, claim, each) for each in _variants_v2(claim, environ, path)):
+                raise _mismatch(claim, text)
         content = _content(environ, is_required=False)
         if content in SIGNED_CHUNKS:
             raise S3Error("InvalidRequest", "A body in signed chunks requires signature version 4.")
@@ -377,21 +371,42 @@ def _declared(environ: Environ, *, has_trailer: bool) -> tuple[checksums.Checksu
     return checksums.declared(environ, has_trailer=has_trailer)
 
 
+def _variants_v4(claim: s3_signing.ClaimV4, environ: Environ, content: str) -> Iterator[str]:
+    """Yields the other canonical requests that clients sign for a request with this meaning."""
+    if EVENT_LIST in query_of(environ).values:
+        # MinIO's client for Go signs the event types in the order in which it sends them.
+        yield signature_v4.canonical_request(claim, environ, content, sorts_values=False)
+
+
+def _variants_v2(claim: signature_v2.ClaimV2, environ: Environ, path: str) -> Iterator[str]:
+    """Yields the other strings that clients sign for a request with this meaning."""
+    # boto3 sends /bucket and signs /bucket/. Both paths name the bucket.
+    paths = (path, f"{path}/") if path.count("/") == 1 and path != "/" and "%" not in path else (path,)
+    for each, signs_empty in product(paths, (False, True)):
+        yield signature_v2.string_to_sign(claim, environ, each, signs_empty=signs_empty)
+
+
+def _is_signed_v2(key: AccessKey, claim: signature_v2.ClaimV2, text: str) -> bool:
+    return _matches(signature_v2.signature(key.secret, text), claim.signature)
+
+
 def _matches(expected: str, given: str) -> bool:
     return hmac.compare_digest(expected.encode(), given.encode("latin-1", "replace"))
 
 
-def _compare(expected: str, claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, text: str, canonical: str = "") -> None:
-    """Raises S3Error if the signatures differ.
-
-    The error includes the text that the server signed, which helps the authors of clients. It includes no secret.
-    """
+def _compare(expected: str, claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, text: str) -> None:
+    """Raises S3Error if the signatures differ."""
     if not _matches(expected, claim.signature):
-        fields = {"AWSAccessKeyId": claim.key_id, "SignatureProvided": claim.signature}
-        for name, signed in (("StringToSign", text), ("CanonicalRequest", canonical)):
-            if signed:
-                fields |= {name: signed, f"{name}Bytes": signed.encode("latin-1", "replace").hex(" ")}
-        raise S3Error("SignatureDoesNotMatch", fields=fields)
+        raise _mismatch(claim, text)
+
+
+def _mismatch(claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, text: str, canonical: str = "") -> S3Error:
+    """The error includes the text that the server signed, which helps the authors of clients. It includes no secret."""
+    fields = {"AWSAccessKeyId": claim.key_id, "SignatureProvided": claim.signature}
+    for name, signed in (("StringToSign", text), ("CanonicalRequest", canonical)):
+        if signed:
+            fields |= {name: signed, f"{name}Bytes": signed.encode("latin-1", "replace").hex(" ")}
+    return S3Error("SignatureDoesNotMatch", fields=fields)
 
 
 @lru_cache(maxsize=256)

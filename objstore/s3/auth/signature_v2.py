@@ -57,9 +57,14 @@ def claim_of_query(parameters: Mapping[str, str]) -> ClaimV2:
     return ClaimV2(wsgi_of(parameters["AWSAccessKeyId"]), wsgi_of(parameters["Signature"]), parameters["Expires"])
 
 
-def string_to_sign(claim: ClaimV2, environ: MutableMapping[str, Any], raw_path: str) -> str:
-    """Returns the string to sign. raw_path is path-style, as the client sent it. Raises S3Error for an ambiguous
-    query."""
+def string_to_sign(
+    claim: ClaimV2, environ: MutableMapping[str, Any], raw_path: str, *, signs_empty: bool = False
+) -> str:
+    """Returns the string to sign. Raises S3Error for an ambiguous query.
+
+    raw_path: The path in path style, as the client sent it.
+    signs_empty: Whether `?uploads=` keeps its equals sign, as it does in some clients. Both spellings mean the same.
+    """
     amz = {signed_name(key): value for key, value in environ.items() if key.startswith("HTTP_X_AMZ_")}
     date = claim.expires or ("" if "x-amz-date" in amz else environ.get("HTTP_DATE", ""))
     return "\n".join(
@@ -69,7 +74,7 @@ def string_to_sign(claim: ClaimV2, environ: MutableMapping[str, Any], raw_path: 
             environ.get("CONTENT_TYPE", ""),
             date,
             *(f"{name}:{value}" for name, value in sorted(amz.items())),
-            raw_path + _resource_query(query_of(environ)),
+            raw_path + _resource_query(query_of(environ), signs_empty),
         )
     )
 
@@ -78,7 +83,7 @@ def signature(secret: str, text: str) -> str:
     return b64encode(hmac.digest(secret.encode(), text.encode("latin-1"), "sha1")).decode()
 
 
-def _resource_query(query: Query) -> str:
+def _resource_query(query: Query, signs_empty: bool) -> str:
     found = []
     for name, value, has_value in sorted(query.parameters):
         if name not in _SIGNED_PARAMETERS:
@@ -86,5 +91,5 @@ def _resource_query(query: Query) -> str:
         # Values are signed decoded: `partNumber=1%26uploadId=7`, a PutObject, would match the signature of a part.
         if any(item.partition("=")[0] in _SIGNED_PARAMETERS for item in value.split("&")[1:]):
             raise invalid_argument(name, value, f"The value of {name} contains another parameter; sign with version 4.")
-        found.append(f"{name}={value}" if has_value else name)
+        found.append(f"{name}={value}" if value or (has_value and signs_empty) else name)
     return f"?{'&'.join(found)}" if found else ""
