@@ -58,6 +58,8 @@ class Signer:
     region: str = "us-east-1"
     token: str = ""
     service: str = "s3"
+    signs_all: bool = False
+    """Whether version 4 signs every header that is given, as some clients do."""
 
     # Version 4
 
@@ -77,7 +79,7 @@ class Signer:
             )
             if name not in given and value
         }
-        signed = {name: value for name, value in (given | added).items() if _is_signed(name)}
+        signed = {name: value for name, value in (given | added).items() if self.signs_all or _is_signed(name)}
         signature = self._signature(method, target, signed, signed["x-amz-content-sha256"], stamp)
         added["authorization"] = (
             f"{ALGORITHM} Credential={self.access}/{self.scope(stamp)}, SignedHeaders={';'.join(sorted(signed))}, "
@@ -88,7 +90,7 @@ class Signer:
     def url(self, method: str, target: str, headers: Mapping[str, str], expires_s: int, now_s: float) -> str:
         """The target with a signature in its query."""
         stamp = stamp_of(now_s)
-        signed = {name.lower(): value for name, value in headers.items() if _is_signed(name.lower())}
+        signed = {name.lower(): value for name, value in headers.items() if self.signs_all or _is_signed(name.lower())}
         parameters = {
             "X-Amz-Algorithm": ALGORITHM,
             "X-Amz-Credential": f"{self.access}/{self.scope(stamp)}",

@@ -1,12 +1,13 @@
 """Requests that real clients and gateways send although AWS's SDKs do not, and what none of them may gain by it."""
 
 import time
+from dataclasses import replace
 
 import pytest
 
 from tests.s3.differences import minio_differs
 from tests.s3.encryption import OURS, SSE, THEIRS, default, of_source, reported, set_default
-from tests.s3.signing import EMPTY_SHA256
+from tests.s3.signing import EMPTY_SHA256, UNSIGNED
 
 pytestmark = pytest.mark.cluster
 
@@ -102,3 +103,57 @@ def test_an_empty_value_of_a_subresource_need_not_be_signed(main, stored, signed
 def test_a_subresource_itself_is_always_signed(main, stored, signed, sent):
     assert sent_as(main, "DELETE", stored + signed, stored + sent).code == "SignatureDoesNotMatch"
     assert main.get(stored).status == 200
+
+
+# Headers that gateways change
+
+
+def changed(client, method, target, signed, sent, body=b""):
+    """Signs the headers `signed`, and sends `sent` in their place."""
+    host, signer = {"Host": client.host_header}, replace(client.signer, signs_all=True)
+    signature = signer.header(method, target, host | signed, UNSIGNED, time.time())
+    length = {"Content-Length": str(len(body))} if body and "Transfer-Encoding" not in sent else {}
+    return client.send(method, target, body, host | signature | length | sent)
+
+
+GATEWAYS = {
+    "expect": ({"Expect": "100-continue"}, {}),
+    "buffered": ({"Transfer-Encoding": "chunked"}, {}),
+    "connection": ({"Connection": "Keep-Alive"}, {"Connection": "close"}),
+    "cloudflare": ({"Accept-Encoding": "identity"}, {"Accept-Encoding": "gzip, br"}),
+    "cloudfront": (
+        {"Accept-Encoding": "identity", "Connection": "close", "Expect": "100-continue"},
+        {"Accept-Encoding": "gzip", "Connection": "Keep-Alive", "X-Amz-Cf-Id": "a"},
+    ),
+}
+
+
+@pytest.mark.parametrize("gateway", GATEWAYS)
+@minio_differs("== 200", "MinIO allows only for a removed Expect.", cases="^(?!expect)")
+def test_a_header_that_a_gateway_has_changed_does_not_break_the_signature(main, key, gateway):
+    assert changed(main, "PUT", key, *GATEWAYS[gateway], b"x").status == 200
+    assert main.get(key).body == b"x"
+
+
+@minio_differs("403 == 200", "MinIO requires a signature for CloudFront's header.")
+def test_cloudfront_does_not_break_a_signature_of_version_2(main, stored):
+    assert sent_as(main, "GET", stored, stored, {"X-Amz-Cf-Id": "a"}).status == 200
+
+
+@pytest.mark.parametrize(
+    ("signed", "sent"),
+    [
+        ({"If-None-Match": "*"}, {}),
+        ({"Content-Type": "text/plain"}, {"Content-Type": "text/html"}),
+        ({"Content-Length": "0"}, {}),
+        ({"Content-Length": "0"}, {"Transfer-Encoding": "chunked"}),
+        ({"x-amz-server-side-encryption": "AES256"}, {}),
+    ],
+    ids=str,
+)
+def test_no_other_header_may_change_beside_them(main, stored, signed, sent):
+    assert changed(main, "PUT", stored, {"Expect": "100-continue", **signed}, sent, b"1\r\nx\r\n0\r\n\r\n").status in (
+        400,
+        403,
+    )
+    assert main.get(stored).body == b"content"

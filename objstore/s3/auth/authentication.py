@@ -24,7 +24,7 @@ from objstore.core.names import quoted, text_of, wsgi_of
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.throttle import ASSUMED_BY, THROTTLE
-from objstore.s3.auth import sessions, signature_v2, signature_v4
+from objstore.s3.auth import gateway_headers, sessions, signature_v2, signature_v4
 from objstore.s3.auth.payload import (
     CHUNKED,
     EMPTY_SHA256,
@@ -376,14 +376,17 @@ def _variants_v4(claim: s3_signing.ClaimV4, environ: Environ, content: str) -> I
     if EVENT_LIST in query_of(environ).values:
         # MinIO's client for Go signs the event types in the order in which it sends them.
         yield signature_v4.canonical_request(claim, environ, content, sorts_values=False)
+    for original in gateway_headers.original_values(claim.signed_headers, environ):
+        yield signature_v4.canonical_request(claim, environ | original, content)
 
 
 def _variants_v2(claim: signature_v2.ClaimV2, environ: Environ, path: str) -> Iterator[str]:
     """Yields the other strings that clients sign for a request with this meaning."""
     # boto3 sends /bucket and signs /bucket/. Both paths name the bucket.
     paths = (path, f"{path}/") if path.count("/") == 1 and path != "/" and "%" not in path else (path,)
+    original = {key: value for key, value in environ.items() if key not in gateway_headers.ADDED}
     for each, signs_empty in product(paths, (False, True)):
-        yield signature_v2.string_to_sign(claim, environ, each, signs_empty=signs_empty)
+        yield signature_v2.string_to_sign(claim, original, each, signs_empty=signs_empty)
 
 
 def _is_signed_v2(key: AccessKey, claim: signature_v2.ClaimV2, text: str) -> bool:

@@ -21,6 +21,7 @@ from objstore.core.http.headers import UNDERSCORE, environ_key
 from objstore.core.memo import by_name
 from objstore.core.names import wsgi_of
 from objstore.core.s3_signing import ALGORITHM, ClaimV4
+from objstore.s3.auth import gateway_headers
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.query import Query, merged_keys, query_of, signed_name
 
@@ -188,7 +189,7 @@ def _keys_of(names: tuple[str, ...]) -> Mapping[str, str]:
 
 @by_name
 def _must_be_signed(key: str) -> bool:
-    return key.startswith(_PREFIX) and key not in _FREE_HEADERS
+    return key.startswith(_PREFIX) and key not in _FREE_HEADERS and key not in gateway_headers.ADDED
 
 
 def _trimmed(value: str) -> str:
