@@ -49,6 +49,7 @@ from objstore.s3.operations import sts
 from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers
 from objstore.s3.protocol.cors_rules import default_headers
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.header_values import settle_headers
 from objstore.s3.protocol.query import EVENT_LIST, query_of
 from objstore.s3.protocol.target import SUBRESOURCES, S3Target, is_bucket_name, is_endpoint_path, is_reserved, target_of
 from objstore.s3.routes import check_owner, checked_operation
@@ -215,6 +216,7 @@ class S3:
                 check_rate_limits(environ)
             else:
                 check_unsigned(environ)
+            settle_headers(environ)
             cohorts.next_stage()
             operation = checked_operation(environ, target, query)
             if snapshot is not None:

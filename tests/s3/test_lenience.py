@@ -5,8 +5,11 @@ from dataclasses import replace
 
 import pytest
 
+from tests.replay.client import Outgoing, exchange, head_bytes
+from tests.s3.bucket_settings import put_policy
+from tests.s3.client import answer_of
 from tests.s3.differences import minio_differs
-from tests.s3.encryption import OURS, SSE, THEIRS, default, of_source, reported, set_default
+from tests.s3.encryption import KEY, OURS, SSE, THEIRS, default, of_source, reported, set_default
 from tests.s3.signing import EMPTY_SHA256, UNSIGNED
 
 pytestmark = pytest.mark.cluster
@@ -157,3 +160,78 @@ def test_no_other_header_may_change_beside_them(main, stored, signed, sent):
         403,
     )
     assert main.get(stored).body == b"content"
+
+
+# Empty and repeated headers
+
+
+def with_headers(client, method, target, pairs, body=b""):
+    """Sends and signs headers that may be repeated."""
+    pairs = [*client.sent_headers(method, body).items(), *pairs]
+    joined = {name: ",".join(value for each, value in pairs if each == name) for name, _ in pairs}
+    pairs += client.signer.header(method, target, joined, UNSIGNED, time.time()).items()
+    head = head_bytes(method.encode(), target.encode(), b"HTTP/1.1", [(a.encode(), b.encode()) for a, b in pairs])
+    return answer_of(exchange(client.address, Outgoing(head, body, is_head=method == "HEAD"), timeout_s=60))
+
+
+OPTIONAL = [
+    "x-amz-security-token", "x-amz-acl", "x-amz-grant-read", "x-amz-storage-class", "x-amz-tagging",
+    "x-amz-metadata-directive", "x-amz-tagging-directive", "x-amz-checksum-type", "x-amz-checksum-mode",
+    "x-amz-website-redirect-location", "x-amz-request-payer", "content-type", "range",
+]  # fmt: skip
+
+
+@pytest.mark.parametrize("name", OPTIONAL)
+def test_an_empty_optional_header_counts_as_absent(main, key, name):
+    assert main.put(key, b"x", {name: ""}).status == 200
+    assert main.put(f"{key}-copy", headers={"x-amz-copy-source": key, name: ""}).status == 200
+    assert main.get(f"{key}-copy", {name: ""}).body == b"x"
+    assert main.delete(key, {name: ""}).status == 204
+
+
+def test_an_empty_token_need_not_be_signed_and_may_be_in_the_url(main, stored):
+    assert changed(main, "GET", stored, {}, {"x-amz-security-token": ""}).status == 200
+    assert main.send("GET", main.url("GET", f"{stored}?X-Amz-Security-Token=")).status == 200
+
+
+@pytest.mark.parametrize(
+    ("method", "name"),
+    [
+        *(("PUT", f"x-amz-{name}") for name in ("copy-source", "write-offset-bytes", "checksum-crc32")),
+        *(("PUT", f"x-amz-object-lock-{name}") for name in ("mode", "retain-until-date", "legal-hold")),
+        *(("PUT", name) for name in ("if-match", "if-none-match", "content-md5", "content-range", KEY)),
+        *(("DELETE", name) for name in ("if-match", "x-amz-if-match-size", "x-amz-expected-bucket-owner")),
+        *(("GET", name) for name in ("if-match", "if-unmodified-since", "x-amz-objstore-at")),
+    ],
+)
+@minio_differs("assert", "MinIO ignores most of these, and does not name the others.")
+def test_an_empty_value_neither_changes_the_operation_nor_weakens_it(main, stored, method, name):
+    answer = main.ask(method, stored, b"new" * (method == "PUT"), {name: ""})
+    assert answer.status == 400 and f"<ArgumentName>{name}<".encode() in answer.body
+    assert main.get(stored).body == b"content"
+
+
+@minio_differs("assert", "MinIO uses the first value.")
+def test_a_repeated_header_counts_once_unless_its_values_differ(main, stored):
+    """Joined by a comma, the two values would name the decoy."""
+    assert main.put(f"{stored},{stored}", b"decoy").status in (200, 400)
+    assert with_headers(main, "PUT", f"{stored}-copy", [("x-amz-copy-source", stored)] * 2).status == 200
+    assert main.get(f"{stored}-copy").body == b"content"
+    assert with_headers(main, "GET", stored, [("range", "bytes=0-1")] * 2).body == b"co"
+    assert (
+        with_headers(main, "GET", stored, [("if-unmodified-since", "Sat, 01 Jan 2000 00:00:00 GMT")] * 2).status == 412
+    )
+    assert with_headers(main, "PUT", stored, [("if-none-match", "*")] * 2, b"new").status == 412
+    assert with_headers(main, "PUT", stored, [("if-none-match", "")] * 2, b"new").status == 400
+    for name, values in [("x-amz-copy-source", (stored, "a/b")), ("if-match", ("a", "*")), (SSE, ("", "AES256"))]:
+        answer = with_headers(main, "PUT", stored, [(name, value) for value in values])
+        assert (answer.status, answer.xml.findtext("ArgumentName")) == (400, name)
+    assert main.get(stored).body == b"content"
+
+
+@minio_differs("assert", "MinIO uses the first value.")
+def test_a_public_link_may_repeat_only_the_parameters_of_its_application(main, nobody, empty_bucket):
+    put_policy(main, empty_bucket, Effect="Allow", Action=["s3:GetObject", "s3:GetObjectVersion"])
+    main.put(f"{empty_bucket}/k", b"x")
+    assert nobody.get(f"{empty_bucket}/k?size=1&size=2&versionId=null&versionId=null").body == b"x"
+    assert nobody.get(f"{empty_bucket}/k?versionId=1000000000.00000&versionId=null").code == "InvalidArgument"

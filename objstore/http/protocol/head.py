@@ -94,6 +94,7 @@ class RequestHead:
     path: The percent-decoded path.
     fields: The header values by WSGI environ key. Repeated headers are joined by commas.
     content_length: None if the body is chunked, and 0 if there is no body.
+    repeated: The separate values of the repeated headers, by environ key.
     """
 
     method: str
@@ -105,6 +106,7 @@ class RequestHead:
     content_length: int | None
     keeps_alive: bool
     expects_continue: bool
+    repeated: dict[str, list[str]] | None = None
 
 
 @dataclass(slots=True)
@@ -230,6 +232,7 @@ def parse_request(data: bytes, limits: HeadLimits) -> RequestHead:
         _request_length(fields, is_http11),
         is_http11 if connection is None else _keeps_alive(connection, is_http11),
         "HTTP_EXPECT" in fields and _expects_continue(fields["HTTP_EXPECT"], is_http11),
+        _repeated(lines) if len(lines) > len(fields) else None,
     )
 
 
@@ -306,6 +309,14 @@ def _fields_one_by_one(
         fields[key] = value
     _drop_shadows(fields)
     return fields
+
+
+def _repeated(lines: list[str]) -> dict[str, list[str]]:
+    values: dict[str, list[str]] = {}
+    for line in lines:
+        name, _, value = line.partition(":")
+        values.setdefault(_environ_keys.get(name) or _environ_key(name), []).append(value.strip(" \t"))
+    return {key: each for key, each in values.items() if len(each) > 1}
 
 
 def _drop_shadows(fields: dict[str, str]) -> None:
@@ -427,6 +438,6 @@ def _keeps_alive(connection: str, is_http11: bool) -> bool:
 def _expects_continue(expect: str, is_http11: bool) -> bool:
     if not expect:  # A list of expectations may be empty (RFC 9110, 10.1.1 and 5.6.1).
         return False
-    if expect.lower() != "100-continue":
+    if {each.strip(" \t") for each in expect.lower().split(",")} != {"100-continue"}:
         raise HeadError(HTTPStatus.EXPECTATION_FAILED, f"cannot meet Expect: {expect[:80]!r}")
     return is_http11

@@ -26,7 +26,7 @@ from objstore.http.status import HTTPStatus, status_line
 from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.transport.stream import PlainStream, RequestStream, Stream
 from objstore.http.transport.tls import TlsStream
-from objstore.http.wsgi.environ import FINISH, RAW_TARGET, Environ, WSGIApp
+from objstore.http.wsgi.environ import FINISH, RAW_TARGET, REPEATED_HEADERS, Environ, WSGIApp
 from objstore.http.wsgi.write_channel import ServedChannel
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut, monotonic
@@ -421,6 +421,8 @@ class ServerConnection:
             "wsgi.input": body,
             FINISH: [],
         }
+        if head.repeated:
+            environ[REPEATED_HEADERS] = head.repeated
         if isinstance(self._stream, TlsStream):
             environ[TLS_VERSION] = self._stream.version
         if self._server.gateways is not None:

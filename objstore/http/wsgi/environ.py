@@ -139,6 +139,8 @@ SCRIPTS = "objstore.scripts"
 CLIENT_HOST = "objstore.client_host"
 """The Host header that the client sent, if a filter has replaced it."""
 REMOTE_USER = "REMOTE_USER"
+REPEATED_HEADERS = "objstore.repeated_headers"
+"""The separate values of each repeated header, by its environ key. It is missing if no header is repeated."""
 RAW_TARGET = "objstore.raw_target"
 """The request target exactly as it was received, as a WSGI string."""
 

@@ -21,6 +21,7 @@ from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnava
 from objstore.core import s3_signing
 from objstore.core.errors import InvalidName
 from objstore.core.names import quoted, text_of, wsgi_of
+from objstore.core.undo import S3_AT
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.throttle import ASSUMED_BY, THROTTLE
@@ -37,6 +38,7 @@ from objstore.s3.auth.payload import (
 )
 from objstore.s3.protocol import checksums
 from objstore.s3.protocol.errors import S3Error, invalid_argument
+from objstore.s3.protocol.header_values import single_value
 from objstore.s3.protocol.query import EVENT_LIST, merge_headers, query_of
 from objstore.s3.protocol.target import SUBRESOURCES, target_of
 from objstore.s3.settings import S3Settings
@@ -46,6 +48,8 @@ AUTHENTICATION = "objstore.s3.authentication"
 _CONTENT_SHA256 = "HTTP_X_AMZ_CONTENT_SHA256"
 _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
 _URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
+_SELECTORS = SUBRESOURCES | {"partNumber", "versionId", S3_AT}
+"""The parameters that select what a request acts on. A public link may repeat any other, for its application."""
 _GLOBAL_REGION = "us-east-1"
 _GLOBAL_ROUTES = (("GET", "service"), ("PUT", "bucket"), ("GET", "bucket", "location"))
 _is_for_gateway = re.compile(r"(?!aws)[a-z][a-z0-9.+-]* +\S", re.IGNORECASE).match
@@ -112,7 +116,7 @@ class Authentication:
 
     def still_valid(self, key: AccessKey, environ: Environ, now_s: float) -> AccessKey:
         """Returns the present state of the key that has signed a request. Raises S3Error if it is no longer valid."""
-        found = self._key(wsgi_of(key.id), environ.get(_TOKEN), now_s)
+        found = self._key(wsgi_of(key.id), single_value(environ, _TOKEN), now_s)
         if not hmac.compare_digest(found.secret.encode(), key.secret.encode()):
             raise S3Error("SignatureDoesNotMatch")
         return found
@@ -168,7 +172,7 @@ class Authentication:
         nothing."""
         key_id = query.get("X-Amz-Credential", "").rsplit("/", 4)[0] or query.get("AWSAccessKeyId", "")
         token = query.get("X-Amz-Security-Token", query.get("x-amz-security-token"))
-        if token is not None:
+        if token:
             key_id = sessions.base_id_of(token) or ""
         key = self._find_key(key_id) if key_id else None
         return None if key is None else key.account
@@ -181,7 +185,7 @@ class Authentication:
         if self._checks_region and claim.region != self._region and has_region:
             message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
             raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
-        key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        key = self._key(claim.key_id, single_value(environ, _TOKEN), now_s)
         notes_of(environ).access_key = key.id
         content = content or _content(environ, is_required=claim.lifetime_s is None)
         canonical = signature_v4.canonical_request(claim, environ, content)
@@ -219,7 +223,7 @@ class Authentication:
     ) -> VerifiedSignature:
         if authorization:
             claim = signature_v2.claim_of_header(authorization)
-            text = environ.get("HTTP_X_AMZ_DATE") or environ.get("HTTP_DATE", "")
+            text = single_value(environ, "HTTP_X_AMZ_DATE") or single_value(environ, "HTTP_DATE")
             try:
                 self._check_skew(parsedate_to_datetime(text).timestamp(), now_s)
             except (TypeError, ValueError, OverflowError):
@@ -230,7 +234,7 @@ class Authentication:
             until_s = int(expires[:15]) if expires.isascii() and expires.isdigit() else 0
             if now_s >= until_s:
                 raise _expired(until_s, now_s, {})
-        key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        key = self._key(claim.key_id, single_value(environ, _TOKEN), now_s)
         notes_of(environ).access_key = key.id
         path = environ.get(RAW_TARGET, "").partition("?")[0] or quoted(environ["PATH_INFO"])
         if bucket_of_host:
@@ -246,7 +250,7 @@ class Authentication:
 
     def _key(self, key_id: str, token: str | None, now_s: float) -> AccessKey:
         """Returns the access key with this id. A temporary key is valid only with its token. Raises S3Error."""
-        if token is not None:
+        if token:
             return self._temporary_key(key_id, token, now_s)
         try:
             key = self._find_key(text_of(key_id))
@@ -303,11 +307,12 @@ def check_rate_limits(environ: Environ) -> None:
 
 
 def check_unsigned(environ: Environ) -> None:
-    """Raises S3Error if a request without a signature has an Authorization header that is not meant for a gateway."""
+    """Raises S3Error if a request without a signature is ambiguous, or has a malformed Authorization header."""
     authorization = environ.get("HTTP_AUTHORIZATION")
     if authorization and not _is_for_gateway(authorization):
         why = f"The Authorization header must begin with {s3_signing.ALGORITHM} and a space."
         raise invalid_argument("Authorization", None, why)
+    query_of(environ).check_unambiguous(_SELECTORS)
 
 
 def _expired(until_s: float, now_s: float, fields: Mapping[str, str]) -> S3Error:
@@ -317,11 +322,11 @@ def _expired(until_s: float, now_s: float, fields: Mapping[str, str]) -> S3Error
 
 def _content(environ: Environ, *, is_required: bool) -> str:
     """Returns the validated x-amz-content-sha256 of a request. Raises S3Error."""
-    value: str | None = environ.get(_CONTENT_SHA256)
-    if value is None:
+    if _CONTENT_SHA256 not in environ:
         if is_required:
             raise S3Error("InvalidRequest", "The request requires an x-amz-content-sha256 header.")
         return UNSIGNED
+    value = single_value(environ, _CONTENT_SHA256)
     if value == UNSIGNED or value in CHUNKED or IS_DIGEST(value):
         return value
     if value.startswith("STREAMING-"):

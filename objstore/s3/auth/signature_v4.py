@@ -23,6 +23,7 @@ from objstore.core.names import wsgi_of
 from objstore.core.s3_signing import ALGORITHM, ClaimV4
 from objstore.s3.auth import gateway_headers
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.header_values import is_optional, single_value
 from objstore.s3.protocol.query import Query, merged_keys, query_of, signed_name
 
 _PREFIX = "HTTP_X_AMZ_"
@@ -44,7 +45,7 @@ def claim_of_header(authorization: str, environ: Mapping[str, Any], service: str
     credential, signed_headers = _credential_and_headers(fields + rest)
     if not found:
         raise S3Error("AuthorizationHeaderMalformed", "Signature is missing from the Authorization header.")
-    stamp = environ.get("HTTP_X_AMZ_DATE") or _stamp_of_date(environ.get("HTTP_DATE", ""))
+    stamp = single_value(environ, "HTTP_X_AMZ_DATE") or _stamp_of_date(environ.get("HTTP_DATE", ""))
     return _claim(credential, signed_headers, found.strip(), stamp, None, service)
 
 
@@ -139,7 +140,7 @@ def canonical_request(
     query = query_of(environ)
     for key in filter(_must_be_signed, environ):
         # An intermediary could have added an unsigned header (CVE-2026-71191). The query is signed as a whole.
-        if key not in signed and key not in merged_keys(environ):
+        if key not in signed and key not in merged_keys(environ) and (environ[key] or not is_optional(key)):
             name = signed_name(key)
             raise S3Error("AccessDenied", f"The header {name} is present but not signed.", {"HeadersNotSigned": name})
     lines = [f"{name}:{_trimmed(environ.get(key, ''))}\n" for key, name in signed.items()]

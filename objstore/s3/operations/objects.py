@@ -231,7 +231,7 @@ def version_query(call: S3Call) -> str:
 def _override(call: S3Call, headers: dict[str, str]) -> None:
     for name, header in _OVERRIDES.items():
         value = call.query.get(name)
-        if value is None:
+        if not value:
             continue
         if call.signed is None:
             raise S3Error("InvalidRequest", "The response-* parameters require a signed request.")

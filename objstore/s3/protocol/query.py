@@ -56,8 +56,8 @@ class Query(NamedTuple):
         parameters = tuple(Parameter(_decoded(name), _decoded(value), bool(equals)) for name, equals, value in items)
         return cls(raw, parameters, {_text(name): _text(value) for name, value, _ in parameters})
 
-    def check_unambiguous(self) -> None:
-        """Raises S3Error if a name has two different values.
+    def check_unambiguous(self, names: Collection[str] | None = None) -> None:
+        """Raises S3Error if one of the names, or by default any name, has two different values.
 
         Signatures sort the parameters, so swapping the two would select the other value under the same signature.
         """
@@ -65,7 +65,7 @@ class Query(NamedTuple):
             return
         first: dict[str, str] = {}
         for name, value, _ in self.parameters:
-            if first.setdefault(name, value) != value and name != EVENT_LIST:
+            if first.setdefault(name, value) != value and name != EVENT_LIST and (names is None or name in names):
                 raise _invalid(name, "is given twice with different values")
 
 
