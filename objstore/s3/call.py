@@ -50,6 +50,7 @@ from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.metadata import METADATA_BYTES_MAX
 from objstore.s3.protocol.target import S3Target
 from objstore.s3.settings import S3Settings
+from objstore.s3.standard_messages import PolicyDenied
 
 SOURCE = "S3"
 VERSION_ID = "x-object-version-id"
@@ -381,7 +382,8 @@ class S3Call:
         error = failure(answer.status, self)
         if isinstance(answer.error, BodyTooLarge):
             error.fields["MaxSizeAllowed"] = str(answer.error.limit_bytes)
-        return S3Error(error.code, _message_of(answer.error) or error.message, error.fields)
+        kind = PolicyDenied if isinstance(answer.error, PolicyRefusal) else S3Error
+        return kind(error.code, _message_of(answer.error) or error.message, error.fields)
 
     def _deleted(self, version_id: str) -> S3Error:
         """Returns the error for a request whose target is a delete marker or is hidden by one."""

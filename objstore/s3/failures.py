@@ -12,13 +12,17 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
+from objstore.s3.minio_behaviour import MinioBehaviour
 from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import REQUEST_FIELDS, S3Error
 from objstore.s3.protocol.query import query_of
 from objstore.s3.protocol.target import S3Target
+from objstore.s3.standard_messages import message_elements
 
 TARGET = "objstore.s3.target"
 """The environ key of the request's S3Target, once its path has been parsed."""
+BEHAVIOUR = "objstore.s3.behaviour"
+"""The environ key of the MinioBehaviour that applies to the request's errors."""
 _logger = logging.getLogger("objstore.s3")
 _CORS_HEADERS = ("access-control-", "vary")
 _CONDITIONS = {
@@ -76,7 +80,7 @@ def _response(environ: Environ, error: S3Error) -> Response:
     repeated = {name: value for name in REQUEST_FIELDS.get(error.code, ()) if (value := known[name])}
     content = [
         ("Code", error.code),
-        ("Message", error.message),
+        *message_elements(error, environ.get(BEHAVIOUR) or MinioBehaviour()),
         *(repeated | error.fields).items(),
         ("Resource", _text(environ["PATH_INFO"])),
         ("RequestId", environ.get(keys.TRANSACTION_ID, "")),

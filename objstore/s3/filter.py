@@ -40,7 +40,7 @@ from objstore.s3.auth.authentication import (
     payload_of,
 )
 from objstore.s3.call import S3Call
-from objstore.s3.failures import TARGET, as_slow_down, failure_response
+from objstore.s3.failures import BEHAVIOUR, TARGET, as_slow_down, failure_response
 from objstore.s3.forms.upload import FormUpload
 from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
@@ -149,6 +149,7 @@ class S3:
         is_admin: bool = False,
     ) -> Iterable[bytes]:
         environ[keys.IS_S3] = True
+        environ[BEHAVIOUR] = self._settings.minio
         for key in _SWIFT_HEADERS & environ.keys():
             del environ[key]  # Subrequests would inherit a token.
         if is_website and bucket is not None:

@@ -24,3 +24,18 @@ class MinioBehaviour:
     """Decides each difference that has no setting of its own. While `is_on` is false, AWS's behaviour applies."""
 
     is_on: bool = False
+
+    def error_message(self, code: str) -> str:
+        """Returns MinIO's message for an error if applications compare it and it is not AWS's. Otherwise returns ''."""
+        return _MESSAGES.get(code, "") if self.is_on else ""
+
+
+_MESSAGES = {
+    "AccessDenied": "Access Denied.",
+    "InvalidAccessKeyId": "The Access Key Id you provided does not exist in our records.",
+    "NoSuchUpload": (
+        "The specified multipart upload does not exist. The upload ID may be invalid, or the upload may have been "
+        "aborted or completed."
+    ),
+    "RequestTimeTooSkewed": "The difference between the request time and the server's time is too large.",
+}

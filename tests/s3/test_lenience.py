@@ -235,3 +235,31 @@ def test_a_public_link_may_repeat_only_the_parameters_of_its_application(main, n
     main.put(f"{empty_bucket}/k", b"x")
     assert nobody.get(f"{empty_bucket}/k?size=1&size=2&versionId=null&versionId=null").body == b"x"
     assert nobody.get(f"{empty_bucket}/k?versionId=1000000000.00000&versionId=null").code == "InvalidArgument"
+
+
+# Messages
+
+
+@pytest.mark.parametrize(
+    ("method", "target", "message"),
+    [
+        ("GET", "{bucket}-missing", "The specified bucket does not exist"),
+        ("GET", "{key}-missing", "The specified key does not exist."),
+        ("DELETE", "{bucket}", "The bucket you tried to delete is not empty"),
+        ("GET", "{bucket}?policy", "The bucket policy does not exist"),
+        ("GET", "{bucket}?lifecycle", "The lifecycle configuration does not exist"),
+        ("GET", "{bucket}?tagging", "The TagSet does not exist"),
+        ("GET", "{bucket}?replication", "The replication configuration was not found"),
+        ("GET", "{bucket}?object-lock", "Object Lock configuration does not exist for this bucket"),
+        ("PUT", "/Not_A_Bucket", "The specified bucket is not valid."),
+    ],
+)
+def test_a_standard_error_has_the_message_that_clients_compare(main, bucket, stored, method, target, message):
+    assert main.ask(method, target.format(bucket=bucket, key=stored)).texts("Message") == [message]
+
+
+@minio_differs("Access Denied.", "MinIO's message has a full stop, and it has no element for an explanation.")
+def test_the_explanation_of_a_standard_error_has_its_own_element(main, nobody, stored):
+    assert nobody.get(stored).texts("Message") == ["Access Denied"]
+    assert "lower-case letters" in main.put("/Not_A_Bucket").xml.findtext("Detail")
+    assert nobody.get(main.url("GET", stored, off_s=-600)).texts("Message") == ["Request has expired"]

@@ -28,6 +28,7 @@ from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.target import KEY_BYTES_MAX
 from objstore.s3.protocol.times import modified
+from objstore.s3.standard_messages import message_elements
 
 _SIZE_DIGITS_MAX = 19
 
@@ -219,7 +220,7 @@ def _delete_targets(call: S3Call, account: str, targets: Sequence[DeleteTarget],
 
     bounded_map(call.settings.multi_delete_concurrency, remove_in_turn, _by_key(targets))
     content = [
-        _shown(each, outcomes[position])
+        _shown(call, each, outcomes[position])
         for position, each in enumerate(targets)
         if isinstance(outcomes[position], S3Error) or not is_quiet
     ]
@@ -264,12 +265,12 @@ def _outcome(call: S3Call, target: DeleteTarget) -> DeletedObject | S3Error:
         return error
 
 
-def _shown(target: DeleteTarget, outcome: DeletedObject | S3Error) -> tuple[str, Content]:
+def _shown(call: S3Call, target: DeleteTarget, outcome: DeletedObject | S3Error) -> tuple[str, Content]:
     content: list[tuple[str, Content]] = [("Key", target.key)]
     if target.version_id is not None:
         content.append(("VersionId", target.version_id))
     if isinstance(outcome, S3Error):
-        return "Error", [*content, ("Code", outcome.code), ("Message", outcome.message)]
+        return "Error", [*content, ("Code", outcome.code), *message_elements(outcome, call.settings.minio)]
     if outcome.is_marker:
         content += [("DeleteMarker", True), ("DeleteMarkerVersionId", outcome.version_id)]
     return "Deleted", content
