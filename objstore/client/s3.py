@@ -220,7 +220,8 @@ def _error_fields(body: bytes) -> list[str] | None:
         error = read_document(body, "Error")
     except (MalformedDocument, ValueError, RecursionError):
         return None
-    return [text_in(error, name) or "" for name in names]
+    code, message, region = (text_in(error, name) or "" for name in names)
+    return [code, text_in(error, "Detail") or message, region]
 
 
 def refusal_of(path: str, status: int, code: str, message: str, region: str = "") -> S3Refused:

@@ -65,7 +65,8 @@ class ReplicatedBucket:
         if not response.body.startswith(b"<?xml"):
             raise RequestRefused(f"{self.name}: status {response.status}", response.status)
         error = response_document(response.body, "Error")
-        raise refusal_of(self.name, response.status, text_in(error, "Code") or "", text_in(error, "Message") or "")
+        message = text_in(error, "Detail") or text_in(error, "Message") or ""
+        raise refusal_of(self.name, response.status, text_in(error, "Code") or "", message)
 
 
 def target_request(account: Account, action: str = "", fields: JsonObject | None = None) -> list[JsonObject]:

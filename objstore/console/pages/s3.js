@@ -61,7 +61,8 @@ export async function xmlRequest(account, method, url, body, headers = {}) {
         await account.checkSession(); // S3 reports an ended session as AccessDenied.
     }
     const field = (/** @type {string} */ name) => xml?.querySelector(name)?.textContent ?? "";
-    throw new S3Error(field("Message") || (status ? meaningOf(status) : "The connection was lost."), status, field("Code"));
+    const message = field("Detail") || field("Message");
+    throw new S3Error(message || (status ? meaningOf(status) : "The connection was lost."), status, field("Code"));
 }
 
 /**
