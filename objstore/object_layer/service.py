@@ -197,7 +197,8 @@ class ObjectService:
         if request.has_versions:
             operation = locked if info.has_object_lock else versioned
         elif request.is_s3 and request.version_id not in ("", NULL):
-            return request.respond(page(HTTPStatus.NOT_FOUND))  # The current object is not that version.
+            denied = read_denial(request) if request.method in ("GET", "HEAD") else write_denial(request)
+            return request.respond(denied or page(HTTPStatus.NOT_FOUND))  # The current object is not that version.
         elif info.has_legacy_versions:
             operation = archived
         elif request.version_id:
