@@ -54,6 +54,8 @@ from objstore.s3.standard_messages import PolicyDenied
 
 SOURCE = "S3"
 VERSION_ID = "x-object-version-id"
+MISSING_VERSION = "0000000000.99999"
+"""Stands for the id of a version that does not exist. Ids are times of writes, and this one is in 1970."""
 _is_version_id = re.compile(r"null|[0-9]{10}\.[0-9]{5}").fullmatch
 _FORWARDED = frozenset(
     {
@@ -141,6 +143,11 @@ class S3Call:
         """The parameter of the Swift API for the earlier time at which the client reads, or ''."""
         at = self.environ.get(_AT_KEY) or self.query.get(S3_AT)
         return f"&{AT}={quoted(at)}" if at else ""
+
+    def version_query(self, version: str | None) -> str:
+        """Works like query_of_version(). An id of MinIO selects a missing version, with the usual authorization."""
+        is_unknown = version is not None and self.settings.minio.is_unknown_version(version)
+        return query_of_version(MISSING_VERSION if is_unknown else version)
 
     @property
     def has_short_pages(self) -> bool:

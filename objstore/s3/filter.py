@@ -46,7 +46,7 @@ from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
 from objstore.s3.minio_admin.endpoint import MINIO_PREFIX, admin_response, is_admin_request
 from objstore.s3.operations import sts
-from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers
+from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers, with_credentials
 from objstore.s3.protocol.cors_rules import default_headers
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.header_values import settle_headers
@@ -189,7 +189,10 @@ class S3:
             if sts.is_sts_request(environ) or (bucket is None and _is_unsigned_sts_request(environ)):
                 response = sts.respond(environ, self._authentication, self._clock.now().seconds, self._iam.verifier)
                 origin = environ.get("HTTP_ORIGIN", "")
-                response.headers |= default_headers(self._settings.default_cors_origins, origin, "POST")
+                cors = default_headers(self._settings.default_cors_origins, origin, "POST")
+                response.headers |= with_credentials(
+                    cors, environ, self._settings, has_signature=sts.is_sts_request(environ)
+                )
                 return response
         target = environ[TARGET] = target_of(environ["PATH_INFO"], bucket)
         if (snapshot := parse_alias(target.bucket or "")) is not None:
@@ -229,7 +232,7 @@ class S3:
             if "HTTP_ORIGIN" in environ:  # Without CORS headers, a script could not read why its request was refused.
                 with suppress(S3Error):
                     refused = S3Call(self._app, environ, target, {}, signed, None, self._settings)
-                    error.headers |= cors_headers(refused, self._authentication.account_named(query))
+                    error.headers |= cors_headers(refused, self._authentication.account_named(query), is_refused=True)
             raise
         cohorts.next_stage()
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)

@@ -7,6 +7,7 @@ that weakens protection does not belong here.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
 MINIO_DEFAULTS = {
@@ -29,7 +30,40 @@ class MinioBehaviour:
         """Returns MinIO's message for an error if applications compare it and it is not AWS's. Otherwise returns ''."""
         return _MESSAGES.get(code, "") if self.is_on else ""
 
+    @property
+    def accepts_curl(self) -> bool:
+        """Whether a signature may be that of curl 7.88, which omits the payload's hash and signs the URL as typed."""
+        return self.is_on
 
+    @property
+    def ignores_unsigned_acl(self) -> bool:
+        """Whether an x-amz-acl that a presigned upload does not sign is removed. Otherwise the upload is refused."""
+        return self.is_on
+
+    @property
+    def reports_default_checksum(self) -> bool:
+        """Whether a completion's result has a checksum that nobody requested. minio-java 8.5 cannot parse that."""
+        return not self.is_on
+
+    def allows_credentials(self, *, is_named: bool, is_signed: bool) -> bool:
+        """Returns whether a browser may send cookies with a cross-origin request that CORS allows.
+
+        is_named: Whether the origin is allowed by its name, and not only by `*`.
+
+        MinIO allows them always. Any page could then read unsigned requests through a gateway that checks cookies.
+        """
+        return self.is_on and (is_named or is_signed)
+
+    def allows_anonymous_override(self, header: str) -> bool:
+        """Returns whether an unsigned read may replace this header. A content type could turn an image into a page."""
+        return self.is_on and header == "content-disposition"
+
+    def is_unknown_version(self, version_id: str) -> bool:
+        """Returns whether an id has the form of MinIO's, which is valid although no version here has it."""
+        return self.is_on and _is_uuid(version_id) is not None
+
+
+_is_uuid = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE).fullmatch
 _MESSAGES = {
     "AccessDenied": "Access Denied.",
     "InvalidAccessKeyId": "The Access Key Id you provided does not exist in our records.",

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from objstore.core.version_names import is_plain_time
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.s3.call import VERSION_ID, S3Call, query_of_version
+from objstore.s3.call import VERSION_ID, S3Call
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.metadata import repeated_headers
 from objstore.wire.object_change import READ_AT, READ_VERSION
@@ -29,7 +29,7 @@ def head_object(call: S3Call, *, is_newest: bool = False) -> dict[str, str]:
     """
     request_headers = {"x-newest": "true"} if is_newest else None
     response = call.subrequest(
-        "HEAD", key=call.key, query=query_of_version(call.query.get("versionId")), headers=request_headers
+        "HEAD", key=call.key, query=call.version_query(call.query.get("versionId")), headers=request_headers
     )
     if not response.is_success:
         raise call.failure(response)
@@ -53,7 +53,7 @@ def change_object(
     A 409 means that another request has changed the object since this one began, possibly in a different header. The
     change is then applied to the new state.
     """
-    query = query_of_version(call.query.get("versionId"))
+    query = call.version_query(call.query.get("versionId"))
     for _ in range(_TRIES):
         sent, version = {**repeated_headers(headers), **changes(headers)}, headers.get(VERSION_ID, "")
         # A version that has been stored again has a later timestamp than its id.

@@ -110,7 +110,8 @@ class S3Settings(Settings):
         "",
         SettingType(_origins, "origins such as https://*.example.com, separated by commas", is_plain=True),
         "The origins whose pages may send any S3 request, except to a bucket that has CORS rules; * for all. Requests "
-        "still need their signatures. Browsers may send cookies only from origins that match another entry than *.",
+        "still need their signatures. Browsers may send cookies from origins that match another entry than *, and "
+        "with `minio_defaults` also in signed requests.",
     )
     ignore_public_acls: bool = setting(
         "no",

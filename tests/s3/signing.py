@@ -87,6 +87,16 @@ class Signer:
         )
         return added
 
+    def header_without_hash(
+        self, method: str, target: str, headers: Mapping[str, str], body: bytes, now_s: float
+    ) -> dict[str, str]:
+        """The headers that curl 7.88 adds. It signs the body's SHA-256 without sending it."""
+        stamp = stamp_of(now_s)
+        signed = {name.lower(): value for name, value in headers.items()} | {"x-amz-date": stamp}
+        fields = f"Credential={self.access}/{self.scope(stamp)}, SignedHeaders={';'.join(sorted(signed))}"
+        signature = self._signature(method, target, signed, sha256(body), stamp)
+        return {"x-amz-date": stamp, "authorization": f"{ALGORITHM} {fields}, Signature={signature}"}
+
     def url(self, method: str, target: str, headers: Mapping[str, str], expires_s: int, now_s: float) -> str:
         """The target with a signature in its query."""
         stamp = stamp_of(now_s)

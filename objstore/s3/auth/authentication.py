@@ -9,12 +9,12 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import lru_cache, partial
-from itertools import product
 from typing import NamedTuple
 
 from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnavailable
@@ -25,7 +25,7 @@ from objstore.core.undo import S3_AT
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.throttle import ASSUMED_BY, THROTTLE
-from objstore.s3.auth import gateway_headers, sessions, signature_v2, signature_v4
+from objstore.s3.auth import sessions, signature_v2, signature_v4, variants
 from objstore.s3.auth.payload import (
     CHUNKED,
     EMPTY_SHA256,
@@ -36,16 +36,18 @@ from objstore.s3.auth.payload import (
     ChunkSigner,
     Payload,
 )
+from objstore.s3.auth.unstated_hash import ADVICE, UnverifiedBodies
 from objstore.s3.protocol import checksums
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.header_values import single_value
-from objstore.s3.protocol.query import EVENT_LIST, merge_headers, query_of
+from objstore.s3.protocol.query import merge_headers, merged_keys, query_of
 from objstore.s3.protocol.target import SUBRESOURCES, target_of
 from objstore.s3.settings import S3Settings
 
 AUTHENTICATION = "objstore.s3.authentication"
 """The environ key of the Authentication, in a request whose response checks its access key again."""
 _CONTENT_SHA256 = "HTTP_X_AMZ_CONTENT_SHA256"
+_ACL = "HTTP_X_AMZ_ACL"
 _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
 _URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
 _SELECTORS = SUBRESOURCES | {"partNumber", "versionId", S3_AT}
@@ -82,6 +84,8 @@ class Authentication:
         self._checks_region = settings.check_region
         self._accepts_v2_urls = settings.allow_signature_v2 is not False
         self._accepts_v2_headers = settings.allow_signature_v2 is True
+        self._minio = settings.minio
+        self._bodies = UnverifiedBodies()
 
     def signed(
         self, environ: Environ, query: Mapping[str, str], now_s: float, bucket_of_host: str | None
@@ -93,6 +97,25 @@ class Authentication:
         elif query and not _URL_SIGNATURE.isdisjoint(query):
             why = "Sign a request in the Authorization header or in the URL, not in both."
             raise invalid_argument("Authorization", None, why)
+        if not authorization and _ACL in environ and self._minio.ignores_unsigned_acl:
+            if _is_upload(environ, query, bucket_of_host):
+                return self._without_unsigned_acl(environ, query, now_s, bucket_of_host)
+        return self._verified(environ, authorization, query, now_s, bucket_of_host)
+
+    def _without_unsigned_acl(
+        self, environ: Environ, query: Mapping[str, str], now_s: float, bucket_of_host: str | None
+    ) -> VerifiedSignature:
+        """Verifies a presigned upload. Its x-amz-acl is removed unless the signature covers it. Raises S3Error."""
+        with suppress(S3Error):
+            return self._verified(environ, "", query, now_s, bucket_of_host)
+        for key in merged_keys(environ):
+            environ.pop(key, None)
+        del environ[_ACL]
+        return self._verified(environ, "", query, now_s, bucket_of_host)
+
+    def _verified(
+        self, environ: Environ, authorization: str, query: Mapping[str, str], now_s: float, bucket_of_host: str | None
+    ) -> VerifiedSignature:
         merge_headers(environ)
         if authorization.startswith(s3_signing.ALGORITHM):
             claim = signature_v4.claim_of_header(authorization, environ)
@@ -187,13 +210,23 @@ class Authentication:
             raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
         key = self._key(claim.key_id, single_value(environ, _TOKEN), now_s)
         notes_of(environ).access_key = key.id
+        may_be_curl = claim.lifetime_s is None and self._minio.accepts_curl
+        is_unstated = may_be_curl and not content and _CONTENT_SHA256 not in environ
+        if is_unstated:
+            content = self._bodies.sha256(environ)
         content = content or _content(environ, is_required=claim.lifetime_s is None)
         canonical = signature_v4.canonical_request(claim, environ, content)
         text = s3_signing.string_to_sign(claim, canonical)
         if not _matches(s3_signing.signature(key.secret, claim, text), claim.signature):
-            texts = (s3_signing.string_to_sign(claim, each) for each in _variants_v4(claim, environ, content))
+            others = variants.of_version_4(claim, environ, content, may_be_curl=may_be_curl)
+            texts = (s3_signing.string_to_sign(claim, each) for each in others)
             if not any(_matches(s3_signing.signature(key.secret, claim, each), claim.signature) for each in texts):
-                raise _mismatch(claim, text, canonical)
+                why = (
+                    f"With -T, curl 7.88 signs an empty body. {ADVICE}"
+                    if is_unstated and content != EMPTY_SHA256
+                    else ""
+                )
+                raise _mismatch(claim, text, canonical, why)
         signer = None
         if content in SIGNED_CHUNKS:
             chunk_key = s3_signing.signing_key(key.secret, claim.date, claim.region)
@@ -241,7 +274,7 @@ class Authentication:
             path = f"/{bucket_of_host}{path}"
         text = signature_v2.string_to_sign(claim, environ, path)
         if not _is_signed_v2(key, claim, text):
-            if not any(_is_signed_v2(key, claim, each) for each in _variants_v2(claim, environ, path)):
+            if not any(_is_signed_v2(key, claim, each) for each in variants.of_version_2(claim, environ, path)):
                 raise _mismatch(claim, text)
         content = _content(environ, is_required=False)
         if content in SIGNED_CHUNKS:
@@ -293,6 +326,13 @@ def _is_global(
     level = target_of(environ["PATH_INFO"], bucket_of_host).level
     route = environ["REQUEST_METHOD"], level, *SUBRESOURCES.intersection(query)
     return claim.region == _GLOBAL_REGION and route in _GLOBAL_ROUTES
+
+
+def _is_upload(environ: Environ, query: Mapping[str, str], bucket_of_host: str | None) -> bool:
+    """Returns whether a request is a PutObject or a step of a multipart upload. Raises S3Error."""
+    is_of_object = target_of(environ["PATH_INFO"], bucket_of_host).level == "object"
+    is_write = environ["REQUEST_METHOD"] in ("PUT", "POST")
+    return is_of_object and is_write and SUBRESOURCES.intersection(query) <= {"uploadId", "uploads"}
 
 
 def _identify_assumed(key: AccessKey, assumed_by: str, environ: Environ) -> None:
@@ -376,24 +416,6 @@ def _declared(environ: Environ, *, has_trailer: bool) -> tuple[checksums.Checksu
     return checksums.declared(environ, has_trailer=has_trailer)
 
 
-def _variants_v4(claim: s3_signing.ClaimV4, environ: Environ, content: str) -> Iterator[str]:
-    """Yields the other canonical requests that clients sign for a request with this meaning."""
-    if EVENT_LIST in query_of(environ).values:
-        # MinIO's client for Go signs the event types in the order in which it sends them.
-        yield signature_v4.canonical_request(claim, environ, content, sorts_values=False)
-    for original in gateway_headers.original_values(claim.signed_headers, environ):
-        yield signature_v4.canonical_request(claim, environ | original, content)
-
-
-def _variants_v2(claim: signature_v2.ClaimV2, environ: Environ, path: str) -> Iterator[str]:
-    """Yields the other strings that clients sign for a request with this meaning."""
-    # boto3 sends /bucket and signs /bucket/. Both paths name the bucket.
-    paths = (path, f"{path}/") if path.count("/") == 1 and path != "/" and "%" not in path else (path,)
-    original = {key: value for key, value in environ.items() if key not in gateway_headers.ADDED}
-    for each, signs_empty in product(paths, (False, True)):
-        yield signature_v2.string_to_sign(claim, original, each, signs_empty=signs_empty)
-
-
 def _is_signed_v2(key: AccessKey, claim: signature_v2.ClaimV2, text: str) -> bool:
     return _matches(signature_v2.signature(key.secret, text), claim.signature)
 
@@ -408,13 +430,15 @@ def _compare(expected: str, claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, te
         raise _mismatch(claim, text)
 
 
-def _mismatch(claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, text: str, canonical: str = "") -> S3Error:
+def _mismatch(
+    claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, text: str, canonical: str = "", why: str = ""
+) -> S3Error:
     """The error includes the text that the server signed, which helps the authors of clients. It includes no secret."""
     fields = {"AWSAccessKeyId": claim.key_id, "SignatureProvided": claim.signature}
     for name, signed in (("StringToSign", text), ("CanonicalRequest", canonical)):
         if signed:
             fields |= {name: signed, f"{name}Bytes": signed.encode("latin-1", "replace").hex(" ")}
-    return S3Error("SignatureDoesNotMatch", fields=fields)
+    return S3Error("SignatureDoesNotMatch", why, fields)
 
 
 @lru_cache(maxsize=256)

@@ -157,6 +157,13 @@ def canonical_request(
     )
 
 
+def with_target(canonical: str, target: str) -> str:
+    """Returns a canonical request with the path and the query of a request line, neither encoded again nor sorted."""
+    method, _, _, rest = canonical.split("\n", 3)
+    path, _, query = target.partition("?")
+    return "\n".join((method, path, query, rest))
+
+
 def canonical_query(query: str) -> str:
     """Returns the parameters, except for the signature, sorted and encoded by AWS's rule."""
     return _canonical(Query.parse(query))

@@ -8,7 +8,7 @@ from objstore.core.uploads import PART_NUMBER_MAX, UPLOAD_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3 import encryption
-from objstore.s3.call import VERSION_ID, S3Call, query_of_version
+from objstore.s3.call import VERSION_ID, S3Call
 from objstore.s3.operations.multipart.upload import opened
 from objstore.s3.protocol import checksums, etags, storage_classes
 from objstore.s3.protocol.checksums import Checksum
@@ -27,7 +27,7 @@ def read(call: S3Call) -> Response:
             _HEADER, call.header(_HEADER), f"{_HEADER} must list one or more of {', '.join(sorted(_NAMES))}."
         )
     encryption.prepare_read(call)
-    response = call.subrequest("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
+    response = call.subrequest("HEAD", key=call.key, query=call.version_query(call.query.get("versionId")))
     if not response.is_success:
         raise call.failure(response)
     response.discard()

@@ -88,9 +88,9 @@ class CopySource:
             conditions.pop("if-unmodified-since", None)  # If-Match overrides the date.
         if conditions:
             conditions[ETAG_IS_AT] = etags.STORED
-        head = partial(
-            call.subrequest, "HEAD", account=self.account, bucket=self.bucket, key=self.key, query=self.query
-        )
+        is_unknown = call.settings.minio.is_unknown_version(self.version or "")
+        query = call.version_query(self.version) if is_unknown else self.query
+        head = partial(call.subrequest, "HEAD", account=self.account, bucket=self.bucket, key=self.key, query=query)
         response = conditional_read(lambda headers: head(headers=headers), conditions)
         response.discard()
         path = wsgi_of(call.path(self.account, self.bucket, self.key))

@@ -6,13 +6,15 @@ of the Swift API get their CORS headers from the container's metadata instead (p
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import cast
 
+from objstore.authz.access_keys import is_signed
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.long_values import joined
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info, store_text
 from objstore.s3.call import S3Call
@@ -20,10 +22,12 @@ from objstore.s3.failures import s3_error_of
 from objstore.s3.protocol.cors_rules import RULES_MAX, CorsRule, CorsRules, default_headers, names_in, stored_rules
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.settings import S3Settings
 
 STORED = "objstore-cors"
 _DOCUMENT_BYTES_MAX = 64 << 10
 """The same limit as in S3."""
+_ORIGIN, _CREDENTIALS = "access-control-allow-origin", "access-control-allow-credentials"
 _LISTS = ("AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader")
 
 
@@ -88,19 +92,54 @@ def preflight(call: S3Call, account: str | None) -> Response:
         if headers is not None and (
             found := default_headers(call.settings.default_cors_origins, origin, method, headers)
         ):
-            return Response(HTTPStatus.OK, found)
+            return _preflight_response(call, found, headers)
         if call.target.bucket is None:
             raise S3Error("AccessForbidden")
         raise S3Error("AccessForbidden", "The bucket has no CORS rules.")
     rule = None if headers is None else rules.rule_for(origin, method, headers)
     if rule is None or headers is None:
         raise S3Error("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
-    return Response(HTTPStatus.OK, rule.response_headers(origin, headers))
+    return _preflight_response(call, rule.response_headers(origin, headers), headers)
+
+
+def _preflight_response(call: S3Call, found: dict[str, str], requested: Sequence[str]) -> Response:
+    """requested: The names of the headers that the actual request will have."""
+    will_be_signed = is_signed(call.environ) or "authorization" in map(str.lower, requested)
+    headers = with_credentials(found, call.environ, call.settings, has_signature=will_be_signed)
+    if found[_ORIGIN] == "*" and _CREDENTIALS in headers:
+        headers["access-control-max-age"] = "0"  # A browser would apply a cached result to unsigned requests too.
+    return Response(HTTPStatus.OK, headers)
+
+
+def with_credentials(
+    found: dict[str, str], environ: Environ, settings: S3Settings, *, has_signature: bool
+) -> dict[str, str]:
+    """Returns the CORS headers of a response, and allows the browser's credentials in them if MinIO's rule does."""
+    origin = environ.get("HTTP_ORIGIN", "")
+    if (
+        found
+        and origin != "null"
+        and settings.minio.allows_credentials(is_named=found[_ORIGIN] != "*", is_signed=has_signature)
+    ):
+        return found | {_ORIGIN: origin, _CREDENTIALS: "true"}
+    return found
+
+
+def _check_credentials(call: S3Call) -> None:
+    """Raises S3Error for an unsigned write with cookies that has passed its preflight by announcing a signature."""
+    environ = call.environ
+    if call.method in ("GET", "HEAD") or "HTTP_AUTHORIZATION" not in environ or "HTTP_COOKIE" not in environ:
+        return
+    is_own_page = environ["HTTP_ORIGIN"].partition("://")[2] == environ.get("HTTP_HOST")
+    if call.settings.minio.is_on and not is_own_page and cors_headers(call).get(_ORIGIN) == "*":
+        raise S3Error("AccessForbidden", "A request with cookies from this origin must be signed.")
 
 
 def with_cors_headers(call: S3Call, operation: Callable[[S3Call], Response]) -> Response:
     """Runs the operation and adds the CORS headers to its response. Raises any failure as an S3Error that has them."""
     try:
+        if call.signed is None:
+            _check_credentials(call)
         response = operation(call)
     except Exception as cause:
         error = s3_error_of(call.environ, cause)
@@ -110,10 +149,11 @@ def with_cors_headers(call: S3Call, operation: Callable[[S3Call], Response]) -> 
     return response
 
 
-def cors_headers(call: S3Call, account: str | None = None) -> dict[str, str]:
+def cors_headers(call: S3Call, account: str | None = None, *, is_refused: bool = False) -> dict[str, str]:
     """Returns the CORS headers for the response to a request, which are none unless a rule allows its origin.
 
     account: As in preflight(), for a request whose signature was not accepted.
+    is_refused: Whether the request is refused before its operation. Even a wrong signature then counts as one.
     """
     origin = call.header("origin")
     if not origin:
@@ -123,9 +163,12 @@ def cors_headers(call: S3Call, account: str | None = None) -> dict[str, str]:
     except S3Error:
         return {}
     if rules is None:
-        return default_headers(call.settings.default_cors_origins, origin, call.method)
-    rule = rules.rule_for(origin, call.method)
-    return {} if rule is None else rule.response_headers(origin)
+        found = default_headers(call.settings.default_cors_origins, origin, call.method)
+    else:
+        rule = rules.rule_for(origin, call.method)
+        found = {} if rule is None else rule.response_headers(origin)
+    has_signature = call.signed is not None or (is_refused and is_signed(call.environ))
+    return with_credentials(found, call.environ, call.settings, has_signature=has_signature)
 
 
 def _rules_for(call: S3Call, account: str | None) -> CorsRules | None:

@@ -20,7 +20,7 @@ from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.throttle import THROTTLE
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3 import conditions
-from objstore.s3.call import VERSION_ID, S3Call, query_of_version
+from objstore.s3.call import MISSING_VERSION, VERSION_ID, S3Call
 from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.operations.versions import written_at
 from objstore.s3.protocol import checksums, control_characters, etags
@@ -85,7 +85,7 @@ class DeletedObject:
 
 def remove(call: S3Call, target: DeleteTarget) -> DeletedObject:
     """Deletes one object or version if its conditions hold. Raises S3Error."""
-    query = query_of_version(target.version_id)
+    query = call.version_query(target.version_id)
     condition = _Guard(call, target) if target.condition.is_any else None
     if condition is not None:
         replace(condition, sees_markers=True).check()
@@ -106,7 +106,10 @@ def remove(call: S3Call, target: DeleteTarget) -> DeletedObject:
         raise call.failure(response)
     response.discard()
     headers = response.headers
-    return DeletedObject(headers.get(VERSION_ID, ""), DELETE_MARKER in headers)
+    version_id = headers.get(VERSION_ID, "")
+    return DeletedObject(
+        (target.version_id or "") if version_id == MISSING_VERSION else version_id, DELETE_MARKER in headers
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +137,7 @@ class _Guard(conditions.Precondition):
         if not condition.is_any:
             return
         call, key = self.call, self.target.key
-        query = query_of_version(version_id)
+        query = call.version_query(version_id)
         response = call.subrequest("HEAD", key=key, query=query, headers={"x-newest": "true"}, facts=facts)
         response.discard()
         if response.is_success:

@@ -23,7 +23,7 @@ from objstore.s3 import encryption
 from objstore.s3.access.initial import new_object_headers
 from objstore.s3.access.tag_count import may_read_tags
 from objstore.s3.auth.payload import Payload
-from objstore.s3.call import VERSION_ID, S3Call, invalid_range, query_of_version, written_version
+from objstore.s3.call import VERSION_ID, S3Call, invalid_range, written_version
 from objstore.s3.conditions import WriteCondition
 from objstore.s3.expiration import expiration_of_read, expiration_of_write
 from objstore.s3.operations import object_lock
@@ -98,7 +98,11 @@ def read(call: S3Call) -> Response:
     if part is not None and status == HTTPStatus.OK:
         status = _only_part(part, response, headers)
     if call.query:
-        _override(call, headers)
+        try:
+            _override(call, headers)
+        except S3Error:
+            response.close()
+            raise
     return Response(status, headers, response.body)
 
 
@@ -225,7 +229,7 @@ def put(call: S3Call) -> Response:
 
 def version_query(call: S3Call) -> str:
     """Returns the Swift API query for the version that the client names. Raises S3Error."""
-    return query_of_version(call.query.get("versionId"))
+    return call.version_query(call.query.get("versionId"))
 
 
 def _override(call: S3Call, headers: dict[str, str]) -> None:
@@ -233,11 +237,18 @@ def _override(call: S3Call, headers: dict[str, str]) -> None:
         value = call.query.get(name)
         if not value:
             continue
-        if call.signed is None:
-            raise S3Error("InvalidRequest", "The response-* parameters require a signed request.")
+        if call.signed is None and not call.settings.minio.allows_anonymous_override(header):
+            raise S3Error("InvalidRequest", f"The parameter {name} requires a signed request.")
+        if call.signed is None and _is_attachment(headers.get(header, "")) and not _is_attachment(value):
+            # The owner has kept browsers from rendering this object, which may be a page that a stranger has uploaded.
+            raise S3Error("InvalidRequest", "The object is an attachment, and only a signed request can change that.")
         if any(ord(character) < 32 for character in value):
             raise invalid_argument(name, value, f"{name} must not contain control characters.")
         headers[header] = value.encode("utf-8", "surrogateescape").decode("latin-1")
+
+
+def _is_attachment(disposition: str) -> bool:
+    return disposition.partition(";")[0].strip(" \t").lower() == "attachment"
 
 
 OPERATIONS = {

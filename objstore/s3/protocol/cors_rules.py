@@ -97,7 +97,7 @@ class CorsRule:
     def response_headers(self, origin: str, headers: Sequence[str] = ()) -> dict[str, str]:
         """Returns the CORS response headers, with lower-case names.
 
-        A bucket's rule never allows browser credentials, because only a signature identifies an S3 client.
+        They allow no browser credentials, because only a signature identifies an S3 client.
         """
         found = {
             "access-control-allow-origin": "*" if "*" in self.origins else origin,

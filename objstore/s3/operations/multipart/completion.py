@@ -104,8 +104,9 @@ def _complete_or_replay(call: S3Call, upload_id: str, requested: Sequence[Reques
         record = upload.completion_record(_etag(requested)) if is_valid else None
     if record is None:
         raise missing(upload_id)
-    checksum, version = Checksum.load(record.get(checksums.STORED, "")), record.get(COMPLETED_VERSION, "")
-    return _response(call, _Result(record.get(S3_ETAG, ""), checksum, version, encryption=record.get(ENCRYPTION, "")))
+    stored, version = record.get(checksums.STORED, ""), record.get(COMPLETED_VERSION, "")
+    checksum, is_chosen = Checksum.load(stored), checksums.is_client_requested(stored)
+    return _response(call, _Result(record.get(S3_ETAG, ""), checksum, version, is_chosen, record.get(ENCRYPTION, "")))
 
 
 def _complete(
@@ -248,11 +249,12 @@ def _store_object(
     headers[environ_key(S3_ETAG)] = result.etag
     listed_class = storage_classes.row_parameters(storage_classes.of_object(upload_headers))
     headers[environ_key(ROW_ETAG)] = joined("", {"s3_etag": result.etag, **listed_class})
+    stored_checksum = ""
     if result.checksum is not None:
-        headers[checksums.STORED_KEY] = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)
+        stored_checksum = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)
+        headers[checksums.STORED_KEY] = stored_checksum
     if upload.is_native and (values := stored_values(call, names_uploader=False)):
         headers[environ_key(POLICY_VALUES)] = values
-    stored_checksum = result.checksum.stored if result.checksum is not None else ""
     known = {S3_ETAG: result.etag, POLICY_VALUES: stored_values(call), ENCRYPTION: result.encryption}
     record = {name: value for name, value in {**known, checksums.STORED: stored_checksum}.items() if value}
     store = partial(ObjectService.complete_upload, upload=upload.id, record=record, unused=unused, chosen=parts)
@@ -328,7 +330,7 @@ def _response(call: S3Call, result: _Result) -> Response:
         ("Key", call.key),
         ("ETag", f'"{result.etag}"'),
     ]
-    if result.checksum is not None:
+    if result.checksum is not None and (result.is_chosen or call.settings.minio.reports_default_checksum):
         content += [(result.checksum.element, result.checksum.value), ("ChecksumType", result.checksum.type)]
     headers = {"content-type": "application/xml", **written_version({VERSION_ID: result.version or "null"})}
     headers |= expiration_of_write(call) | encryption.response_headers(call, {ENCRYPTION: result.encryption})
