@@ -45,6 +45,21 @@ class MinioBehaviour:
         """Whether a completion's result has a checksum that nobody requested. minio-java 8.5 cannot parse that."""
         return not self.is_on
 
+    @property
+    def accepts_any_location(self) -> bool:
+        """Whether CreateBucket may name any location while check_region is off."""
+        return self.is_on
+
+    @property
+    def ignores_empty_version_marker(self) -> bool:
+        """Whether a listing of versions treats an empty version-id-marker as none."""
+        return self.is_on
+
+    @property
+    def has_status_without_policy(self) -> bool:
+        """Whether GetBucketPolicyStatus succeeds for a bucket without a policy."""
+        return self.is_on
+
     def allows_credentials(self, *, is_named: bool, is_signed: bool) -> bool:
         """Returns whether a browser may send cookies with a cross-origin request that CORS allows.
 

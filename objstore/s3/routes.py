@@ -92,7 +92,7 @@ class Feature(NamedTuple):
 _PUT_OBJECT, _PUT_PART = ("PUT", "object", ""), ("PUT", "object", "uploadId")
 _CONDITIONAL = frozenset(
     {route for route in _OPERATIONS if route[1] == "object" and route[2] == ""}
-    | {_PUT_PART, ("POST", "object", "uploadId"), ("POST", "object", "uploads")}
+    | {_PUT_PART, ("POST", "object", "uploadId"), ("POST", "object", "uploads"), ("GET", "object", "attributes")}
 )
 _READS = frozenset(route for route in _OPERATIONS if route[0] in ("GET", "HEAD"))
 FEATURES = {

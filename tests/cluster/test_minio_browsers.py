@@ -10,7 +10,7 @@ import pytest
 
 from objstore.s3.auth.unstated_hash import BODY_BYTES_MAX
 from tests.clients.tools import from_maven
-from tests.s3.bucket_settings import allow_origin, put_policy
+from tests.s3.bucket_settings import allow_origin, elements, put_policy
 from tests.s3.encryption import VERSIONING
 from tests.s3.uploads import Upload
 from tests.support.cluster import PATIENCE_S
@@ -246,6 +246,15 @@ def test_an_unknown_uuid_is_a_missing_version(main, nobody, bucket):
     assert (deleted.status, deleted.headers.get("x-amz-version-id", UUID)) == (204, UUID)
     assert main.get(f"{bucket}/k").body == b"content"
     assert len(main.get(f"{bucket}?versions").xml.findall("*/VersionId")) == 1
+
+
+def test_requests_that_only_aws_refuses(main):
+    assert (
+        main.put("/anywhere", elements(CreateBucketConfiguration=elements(LocationConstraint="home")).encode()).status
+        == 200
+    )
+    assert main.get("/anywhere?versions&key-marker=a&version-id-marker=").status == 200
+    assert main.get("/anywhere?policyStatus").xml.findtext("IsPublic").lower() == "false"
 
 
 def test_the_messages_are_minios(store, main, nobody):

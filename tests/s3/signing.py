@@ -26,7 +26,7 @@ _VERSION_2_SUBRESOURCES = frozenset(
         "acl", "cors", "delete", "lifecycle", "location", "logging", "notification", "partNumber", "policy",
         "requestPayment", "response-cache-control", "response-content-disposition", "response-content-encoding",
         "response-content-language", "response-content-type", "response-expires", "tagging", "torrent", "uploadId",
-        "uploads", "versionId", "versioning", "versions", "website",
+        "uploads", "versionId", "versioning", "versions", "website", "encryption", "legal-hold", "retention",
     }
 )  # fmt: skip
 
@@ -135,7 +135,7 @@ class Signer:
         )
         digest = sha256(canonical.encode("utf-8", "surrogateescape"))
         text = "\n".join((ALGORITHM, signed.get("x-amz-date", stamp), self.scope(stamp), digest))
-        return hmac.digest(self._key(stamp[:8]), text.encode(), "sha256").hex()
+        return hmac.digest(self._key(stamp[:8]), text.encode("utf-8", "surrogateescape"), "sha256").hex()
 
     def _key(self, date: str) -> bytes:
         key = f"AWS4{self.secret}".encode()

@@ -11,6 +11,7 @@ from tests.s3.client import answer_of
 from tests.s3.differences import minio_differs
 from tests.s3.encryption import KEY, OURS, SSE, THEIRS, default, of_source, reported, set_default
 from tests.s3.signing import EMPTY_SHA256, UNSIGNED
+from tests.s3.uploads import Upload
 
 pytestmark = pytest.mark.cluster
 
@@ -235,6 +236,35 @@ def test_a_public_link_may_repeat_only_the_parameters_of_its_application(main, n
     main.put(f"{empty_bucket}/k", b"x")
     assert nobody.get(f"{empty_bucket}/k?size=1&size=2&versionId=null&versionId=null").body == b"x"
     assert nobody.get(f"{empty_bucket}/k?versionId=1000000000.00000&versionId=null").code == "InvalidArgument"
+
+
+def test_a_signed_request_may_repeat_the_parameters_of_its_application(main, stored):
+    assert main.get(f"{stored}?size=1&size=2").body == b"content"
+
+
+@minio_differs("200 == 403", "MinIO ignores ACLs, and does not apply a bucket's policy to its users.")
+def test_a_policy_sees_a_value_in_the_case_in_which_it_takes_effect(main, empty_bucket):
+    put_policy(main, empty_bucket, Effect="Deny", Condition={"StringEquals": {"s3:x-amz-acl": "public-read"}})
+    assert main.put(f"{empty_bucket}/k", b"x", {"x-amz-acl": "PRIVATE"}).status == 200
+    assert main.put(f"{empty_bucket}/k", b"x", {"x-amz-acl": "Public-Read"}).status == 403
+
+
+def test_the_attributes_of_an_object_have_the_conditions_of_a_read(main, key):
+    upload = Upload(main, key)
+    upload.put(1, b"x")
+    etag = upload.complete().xml.findtext("ETag")
+    modified = main.head(key).headers["last-modified"]
+    for condition, status in [
+        ({"if-match": etag}, 200),
+        ({"if-match": '"other"'}, 412),
+        ({"if-none-match": etag}, 304),
+        ({"if-modified-since": modified}, 304),
+        ({"if-unmodified-since": modified}, 200),
+        ({"if-unmodified-since": "Sat, 01 Jan 2000 00:00:00 GMT"}, 412),
+    ]:
+        assert main.get(f"{key}?attributes", {"x-amz-object-attributes": "ETag", **condition}).status == status, (
+            condition
+        )
 
 
 # Messages

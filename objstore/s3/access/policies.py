@@ -114,10 +114,10 @@ def status(call: S3Call) -> Response:
     """Reports whether the policy or the ACL makes the bucket public. As in AWS, a missing policy is an error."""
     info = authorized_info(call)
     access = access_of(call, info)
-    if access.policy is None:
+    if access.policy is None and not call.settings.minio.has_status_without_policy:
         raise _no_policy(call)
     grants = access.effective(bucket_grants(call, info))
-    is_public = access.policy.is_public or (grants is not None and grants.is_public)
+    is_public = any(each is not None and each.is_public for each in (access.policy, grants))
     return Response(
         HTTPStatus.OK, {"content-type": "application/xml"}, document("PolicyStatus", [("IsPublic", is_public)])
     )

@@ -21,7 +21,6 @@ from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnava
 from objstore.core import s3_signing
 from objstore.core.errors import InvalidName
 from objstore.core.names import quoted, text_of, wsgi_of
-from objstore.core.undo import S3_AT
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.throttle import ASSUMED_BY, THROTTLE
@@ -50,8 +49,6 @@ _CONTENT_SHA256 = "HTTP_X_AMZ_CONTENT_SHA256"
 _ACL = "HTTP_X_AMZ_ACL"
 _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
 _URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
-_SELECTORS = SUBRESOURCES | {"partNumber", "versionId", S3_AT}
-"""The parameters that select what a request acts on. A public link may repeat any other, for its application."""
 _GLOBAL_REGION = "us-east-1"
 _GLOBAL_ROUTES = (("GET", "service"), ("PUT", "bucket"), ("GET", "bucket", "location"))
 _is_for_gateway = re.compile(r"(?!aws)[a-z][a-z0-9.+-]* +\S", re.IGNORECASE).match
@@ -352,7 +349,7 @@ def check_unsigned(environ: Environ) -> None:
     if authorization and not _is_for_gateway(authorization):
         why = f"The Authorization header must begin with {s3_signing.ALGORITHM} and a space."
         raise invalid_argument("Authorization", None, why)
-    query_of(environ).check_unambiguous(_SELECTORS)
+    query_of(environ).check_unambiguous()
 
 
 def _expired(until_s: float, now_s: float, fields: Mapping[str, str]) -> S3Error:

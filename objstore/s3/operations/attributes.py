@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 
+from objstore.core.http.headers import header_name
 from objstore.core.uploads import PART_NUMBER_MAX, UPLOAD_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
@@ -14,9 +16,10 @@ from objstore.s3.protocol import checksums, etags, storage_classes
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import invalid_argument
-from objstore.s3.protocol.times import modified
+from objstore.s3.protocol.times import conditional_read, modified
 
 _HEADER = "x-amz-object-attributes"
+_CONDITIONS = ("HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE")
 _NAMES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"})
 
 
@@ -27,12 +30,16 @@ def read(call: S3Call) -> Response:
             _HEADER, call.header(_HEADER), f"{_HEADER} must list one or more of {', '.join(sorted(_NAMES))}."
         )
     encryption.prepare_read(call)
-    response = call.subrequest("HEAD", key=call.key, query=call.version_query(call.query.get("versionId")))
-    if not response.is_success:
+    head = partial(call.subrequest, "HEAD", key=call.key, query=call.version_query(call.query.get("versionId")))
+    conditions = {key: call.environ[key] for key in _CONDITIONS if key in call.environ} | etags.conditions(call.environ)
+    response = conditional_read(lambda sent: head(headers={header_name(key): sent[key] for key in sent}), conditions)
+    if not response.is_success and response.status != HTTPStatus.NOT_MODIFIED:
         raise call.failure(response)
     response.discard()
     inner = response.headers
     encryption.check_read(call, inner)
+    if response.status == HTTPStatus.NOT_MODIFIED:
+        return Response(response.status, {"last-modified": modified(inner).http_date})
     etag, stored = etags.etag_of(inner), inner.get(checksums.STORED, "")
     checksum = Checksum.of_object(inner)
     content: list[tuple[str, Content]] = []

@@ -257,8 +257,9 @@ def _check_location(call: S3Call, location: str) -> None:
     """
     assert call.signed is not None
     known, signed = call.settings.location, call.signed.region or DEFAULT_LOCATION
-    is_global = signed == DEFAULT_LOCATION and not call.settings.check_region and _is_aws_region(location)
-    if location not in ("", DEFAULT_LOCATION, known, signed) and not is_global:
+    is_global = signed == DEFAULT_LOCATION and _is_aws_region(location)
+    is_tolerated = not call.settings.check_region and (is_global or call.settings.minio.accepts_any_location)
+    if location not in ("", DEFAULT_LOCATION, known, signed) and not is_tolerated:
         why = f"The region is {known}, not {location[:64]!r}. To choose a storage policy, use the location :POLICY."
         raise S3Error("IllegalLocationConstraintException", why)
 

@@ -245,10 +245,10 @@ def restore_statuses(call: S3Call) -> dict[str, str]:
 
 def is_url_encoded(call: S3Call) -> bool:
     """Returns whether the client requests encoding-type=url. Raises S3Error for any other encoding."""
-    kind = call.query.get("encoding-type")
-    if kind not in (None, "", "url"):
+    kind = call.query.get("encoding-type", "")
+    if kind.lower() not in ("", "url"):
         raise invalid_argument("encoding-type", kind, "The only supported encoding-type is url.")
-    return kind == "url"
+    return kind != ""
 
 
 OPERATIONS = {("GET", "bucket", ""): list_objects}

@@ -72,6 +72,8 @@ def switch(call: S3Call) -> Response:
 def list_versions(call: S3Call, details: Details | None = None) -> Response:
     query = call.query
     key_marker, id_marker = query.get("key-marker", ""), query.get("version-id-marker")
+    if id_marker == "" and call.settings.minio.ignores_empty_version_marker:
+        id_marker = None
     if id_marker is not None and not key_marker:
         raise invalid_argument("version-id-marker", id_marker, "version-id-marker requires key-marker.")
     if id_marker == "":

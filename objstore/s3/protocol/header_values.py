@@ -45,25 +45,40 @@ _STANDARD = _keys(
 )  # fmt: skip
 """If-Range is not among them, because any value but the right one already selects the whole object."""
 _METADATA = "HTTP_X_AMZ_META_"
-_LISTS = (
-    "HTTP_IF_NONE_MATCH", "HTTP_X_AMZ_GRANT_", "HTTP_X_AMZ_OBJECT_ATTRIBUTES", "HTTP_X_AMZ_OPTIONAL_OBJECT_",
-    "CONTENT_TYPE", "HTTP_CONTENT_DISPOSITION", "HTTP_EXPIRES",
+_SINGLE_OF_S3 = (
+    "acl", "bucket-", "bypass-", "content-sha256", "copy-source", "decoded-", "expected-", "if-", "max-", "metadata-",
+    "mp-", "object-lock-", "object-ownership", "objstore-", "part-", "rename-", "sdk-", "server-side-", "source-",
+    "storage-", "tagging", "trailer", "website-", "write-",
+    *(f"checksum-{name}" for name in (*SIZES, "algorithm", "type")),
 )  # fmt: skip
-"""The headers whose different values add up or are only stored. Each further value of If-Match would weaken it."""
+_SINGLE = (
+    *_keys("content-md5", "content-range", "if-match", "if-modified-since", "if-unmodified-since", "range", "x-minio-"),
+    *_keys(*(f"x-amz-{name}" for name in _SINGLE_OF_S3)),
+)
+"""The prefixes of the headers that must have one value. Each further value of If-Match would weaken it. The different
+values of other headers add up, are only stored, or are ignored."""
+_CASES = {
+    "HTTP_X_AMZ_ACL": str.lower,
+    "HTTP_X_AMZ_OBJECT_LOCK_LEGAL_HOLD": str.upper,
+    "HTTP_X_AMZ_OBJECT_LOCK_MODE": str.upper,
+}
+"""The headers that MinIO accepts in any case. Policies must see the value on which the operation acts."""
 
 
 def settle_headers(environ: MutableMapping[str, Any]) -> None:
-    """Removes empty headers and repeated values. Raises S3Error, which names the header."""
+    """Removes empty headers and repeated values, and corrects the case of some. Raises S3Error."""
     if REPEATED_HEADERS in environ:
         for key, values in environ[REPEATED_HEADERS].items():
             if key in environ and is_optional(key):
-                is_list = key.startswith(_LISTS)
+                is_list = not key.startswith(_SINGLE)
                 environ[key] = ",".join(dict.fromkeys(filter(None, values))) if is_list else single_value(environ, key)
     for key in list(filter(is_optional, environ)):
         if not environ[key]:
             if _needs_value(environ, key):
                 raise _refusal(key, "is empty. Give it a value, or leave it out")
             del environ[key]
+        elif key in _CASES and environ[key].isascii():
+            environ[key] = _CASES[key](environ[key])
 
 
 def single_value(environ: Mapping[str, Any], key: str) -> str:

@@ -14,11 +14,20 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote_to_bytes
 
 from objstore.core.http.headers import UNDERSCORE, environ_key, lowered
+from objstore.core.snapshots import SCHEDULE_FIELDS
 from objstore.http.protocol.head import FIELD_NAME
 from objstore.s3.protocol.errors import S3Error, invalid_argument
+from objstore.s3.protocol.target import SUBRESOURCES
 
 EVENT_LIST = "events"
 """The one parameter that may be repeated. The order of its values means nothing (s3/operations/watching.py)."""
+_KNOWN = SUBRESOURCES - {EVENT_LIST} | {
+    "AWSAccessKeyId", "Expires", "Signature", "arn", "bucket-region", "continuation-token", "delimiter",
+    "encoding-type", "fetch-owner", "id", "key-marker", "list-type", "marker", "metadata", "name", "older-than",
+    "part-number-marker", "partNumber", "ping", "prefix", "start-after", "suffix", "upload-id-marker",
+    "version-id-marker", "versionId", *SCHEDULE_FIELDS,
+}  # fmt: skip
+_KNOWN_PREFIXES = ("max-", "response-", "x-amz-", "x-minio-")
 _PARSED = "objstore.s3.protocol.query"
 _MERGED = "objstore.s3.merged_headers"
 _HEADER_PREFIX = "x-amz-"
@@ -56,8 +65,8 @@ class Query(NamedTuple):
         parameters = tuple(Parameter(_decoded(name), _decoded(value), bool(equals)) for name, equals, value in items)
         return cls(raw, parameters, {_text(name): _text(value) for name, value, _ in parameters})
 
-    def check_unambiguous(self, names: Collection[str] | None = None) -> None:
-        """Raises S3Error if one of the names, or by default any name, has two different values.
+    def check_unambiguous(self) -> None:
+        """Raises S3Error if a parameter of S3 has two different values. Applications may repeat their own.
 
         Signatures sort the parameters, so swapping the two would select the other value under the same signature.
         """
@@ -65,7 +74,7 @@ class Query(NamedTuple):
             return
         first: dict[str, str] = {}
         for name, value, _ in self.parameters:
-            if first.setdefault(name, value) != value and name != EVENT_LIST and (names is None or name in names):
+            if first.setdefault(name, value) != value and (name in _KNOWN or lowered(name).startswith(_KNOWN_PREFIXES)):
                 raise _invalid(name, "is given twice with different values")
 
 
