@@ -218,6 +218,7 @@ def test_a_repeated_header_counts_once_unless_its_values_differ(main, stored):
     assert main.put(f"{stored},{stored}", b"decoy").status in (200, 400)
     assert with_headers(main, "PUT", f"{stored}-copy", [("x-amz-copy-source", stored)] * 2).status == 200
     assert main.get(f"{stored}-copy").body == b"content"
+    assert with_headers(main, "GET", stored, [("x-amz-security-token", "")] * 2).status == 200
     assert with_headers(main, "GET", stored, [("range", "bytes=0-1")] * 2).body == b"co"
     assert (
         with_headers(main, "GET", stored, [("if-unmodified-since", "Sat, 01 Jan 2000 00:00:00 GMT")] * 2).status == 412
