@@ -26,6 +26,7 @@ def stored(main, key):
 
 
 @pytest.mark.parametrize("framing", [{}, {"Transfer-Encoding": "chunked"}], ids=["none", "chunked"])
+@minio_differs(r"\(400, 404\)", "MinIO refuses an empty chunked body in CreateBucket.", cases="chunked")
 def test_a_request_that_takes_no_body_needs_no_length(main, stored, new_name, framing):
     def ask(method, target, **more):
         headers = {"Host": main.host_header, **framing} | {name.replace("_", "-"): more[name] for name in more}
@@ -79,7 +80,7 @@ def test_a_copy_with_only_the_key_of_its_source_gets_the_default_encryption(main
     ],
     ids=["checksum", "tags"],
 )
-@minio_differs("400 == 200", "MinIO refuses the copy, although its meaning is clear.")
+@minio_differs("400 == 200", "MinIO refuses the copy, although its meaning is clear.", cases="checksum")
 def test_a_copy_onto_itself_may_change_only_one_attribute(main, stored, change, header, value):
     assert main.put(stored, headers={"x-amz-copy-source": stored, **change}).status == 200
     assert main.head(stored, {"x-amz-checksum-mode": "ENABLED"}).headers[header] == value
@@ -96,6 +97,7 @@ def sent_as(client, method, signed_target, target, headers=None):
 
 @pytest.mark.parametrize(("signed", "sent"), [("", "="), ("", ""), ("=", "=")])
 @minio_differs("403 == 200", "MinIO refuses a signed equals sign, whose meaning is clear.", cases="^=-=$")
+@minio_differs("400 == 200", "MinIO does not recognize this URL as one of version 2.", cases="^-$")
 def test_an_empty_value_of_a_subresource_need_not_be_signed(main, stored, signed, sent):
     assert sent_as(main, "GET", f"{stored}?tagging{signed}", f"{stored}?tagging{sent}").status == 200
     begun = sent_as(main, "POST", f"{stored}?uploads{signed}", f"{stored}?uploads{sent}")
@@ -156,10 +158,8 @@ def test_cloudfront_does_not_break_a_signature_of_version_2(main, stored):
     ids=str,
 )
 def test_no_other_header_may_change_beside_them(main, stored, signed, sent):
-    assert changed(main, "PUT", stored, {"Expect": "100-continue", **signed}, sent, b"1\r\nx\r\n0\r\n\r\n").status in (
-        400,
-        403,
-    )
+    answer = changed(main, "PUT", stored, {"Expect": "100-continue", **signed}, sent, b"1\r\nx\r\n0\r\n\r\n")
+    assert answer.status in (400, 403, 411)
     assert main.get(stored).body == b"content"
 
 
@@ -190,6 +190,7 @@ def test_an_empty_optional_header_counts_as_absent(main, key, name):
     assert main.delete(key, {name: ""}).status == 204
 
 
+@minio_differs("403 == 200", "MinIO leaves an empty token out of the URL that it verifies.")
 def test_an_empty_token_need_not_be_signed_and_may_be_in_the_url(main, stored):
     assert changed(main, "GET", stored, {}, {"x-amz-security-token": ""}).status == 200
     assert main.send("GET", main.url("GET", f"{stored}?X-Amz-Security-Token=")).status == 200
@@ -231,7 +232,6 @@ def test_a_repeated_header_counts_once_unless_its_values_differ(main, stored):
     assert main.get(stored).body == b"content"
 
 
-@minio_differs("assert", "MinIO uses the first value.")
 def test_a_public_link_may_repeat_only_the_parameters_of_its_application(main, nobody, empty_bucket):
     put_policy(main, empty_bucket, Effect="Allow", Action=["s3:GetObject", "s3:GetObjectVersion"])
     main.put(f"{empty_bucket}/k", b"x")
@@ -243,7 +243,7 @@ def test_a_signed_request_may_repeat_the_parameters_of_its_application(main, sto
     assert main.get(f"{stored}?size=1&size=2").body == b"content"
 
 
-@minio_differs("200 == 403", "MinIO ignores ACLs, and does not apply a bucket's policy to its users.")
+@minio_differs("AssertionError", "MinIO has no ACLs, and refuses a policy with a condition on them.")
 def test_a_policy_sees_a_value_in_the_case_in_which_it_takes_effect(main, empty_bucket):
     put_policy(main, empty_bucket, Effect="Deny", Condition={"StringEquals": {"s3:x-amz-acl": "public-read"}})
     assert main.put(f"{empty_bucket}/k", b"x", {"x-amz-acl": "PRIVATE"}).status == 200

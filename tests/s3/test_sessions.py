@@ -72,18 +72,18 @@ def test_a_url_without_its_token_or_with_another(main, nobody, key):
 
 
 @minio_differs("InvalidTokenId", "MinIO has its own code, InvalidTokenId. AWS's list of errors has InvalidToken (400).")
-def test_an_empty_token_does_not_replace_that_of_temporary_keys(main, bucket):
-    session = temporary(main, "AssumeRole", RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="job")
-    assert session.get(bucket).status == 200
-    assert session.get(bucket, {"x-amz-security-token": ""}).status in (400, 403)
-
-
 def test_a_header_that_nobody_signed_is_no_token(main, key):
     headers = main.sent_headers("GET", b"")
     headers |= main.signer.header("GET", key, headers, UNSIGNED, time.time())
     assert main.send("GET", key, headers=headers | {"x-amz-security-token": "token"}).code == "InvalidToken"
     token = temporary(main).signer.token
     assert main.send("GET", key, headers=headers | {"x-amz-security-token": token}).code == "InvalidToken"
+
+
+def test_an_empty_token_does_not_replace_that_of_temporary_keys(main, bucket):
+    session = temporary(main, "AssumeRole", RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="job")
+    assert session.get(bucket).status == 200
+    assert session.get(bucket, {"x-amz-security-token": ""}).status in (400, 403)
 
 
 def upload(client, path, key="parts"):

@@ -86,10 +86,10 @@ def single_value(environ: Mapping[str, Any], key: str) -> str:
     if REPEATED_HEADERS not in environ or key not in environ[REPEATED_HEADERS]:
         value: str = environ.get(key, "")
         return value
-    value, *others = set(environ[REPEATED_HEADERS][key])
-    if others:
+    values: list[str] = environ[REPEATED_HEADERS][key]
+    if len(set(values)) > 1:
         raise _refusal(key, "is given twice with different values")
-    return value
+    return values[0]
 
 
 @by_name
