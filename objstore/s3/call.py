@@ -50,9 +50,12 @@ from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.metadata import METADATA_BYTES_MAX
 from objstore.s3.protocol.target import S3Target
 from objstore.s3.settings import S3Settings
+from objstore.s3.standard_messages import PolicyDenied
 
 SOURCE = "S3"
 VERSION_ID = "x-object-version-id"
+MISSING_VERSION = "0000000000.99999"
+"""Stands for the id of a version that does not exist. Ids are times of writes, and this one is in 1970."""
 _is_version_id = re.compile(r"null|[0-9]{10}\.[0-9]{5}").fullmatch
 _FORWARDED = frozenset(
     {
@@ -140,6 +143,11 @@ class S3Call:
         """The parameter of the Swift API for the earlier time at which the client reads, or ''."""
         at = self.environ.get(_AT_KEY) or self.query.get(S3_AT)
         return f"&{AT}={quoted(at)}" if at else ""
+
+    def version_query(self, version: str | None) -> str:
+        """Works like query_of_version(). An id of MinIO selects a missing version, with the usual authorization."""
+        is_unknown = version is not None and self.settings.minio.is_unknown_version(version)
+        return query_of_version(MISSING_VERSION if is_unknown else version)
 
     @property
     def has_short_pages(self) -> bool:
@@ -381,7 +389,8 @@ class S3Call:
         error = failure(answer.status, self)
         if isinstance(answer.error, BodyTooLarge):
             error.fields["MaxSizeAllowed"] = str(answer.error.limit_bytes)
-        return S3Error(error.code, _message_of(answer.error) or error.message, error.fields)
+        kind = PolicyDenied if isinstance(answer.error, PolicyRefusal) else S3Error
+        return kind(error.code, _message_of(answer.error) or error.message, error.fields)
 
     def _deleted(self, version_id: str) -> S3Error:
         """Returns the error for a request whose target is a delete marker or is hidden by one."""

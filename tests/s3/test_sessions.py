@@ -80,6 +80,12 @@ def test_a_header_that_nobody_signed_is_no_token(main, key):
     assert main.send("GET", key, headers=headers | {"x-amz-security-token": token}).code == "InvalidToken"
 
 
+def test_an_empty_token_does_not_replace_that_of_temporary_keys(main, bucket):
+    session = temporary(main, "AssumeRole", RoleArn="arn:xxx:xxx:xxx:xxxx", RoleSessionName="job")
+    assert session.get(bucket).status == 200
+    assert session.get(bucket, {"x-amz-security-token": ""}).status in (400, 403)
+
+
 def upload(client, path, key="parts"):
     """A whole upload of two parts: the last status."""
     begun = client.ask("POST", f"{path}/{key}?uploads")

@@ -10,6 +10,7 @@ import hashlib
 import hmac
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
@@ -23,7 +24,7 @@ from objstore.core.names import quoted, text_of, wsgi_of
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.throttle import ASSUMED_BY, THROTTLE
-from objstore.s3.auth import sessions, signature_v2, signature_v4
+from objstore.s3.auth import sessions, signature_v2, signature_v4, variants
 from objstore.s3.auth.payload import (
     CHUNKED,
     EMPTY_SHA256,
@@ -34,16 +35,22 @@ from objstore.s3.auth.payload import (
     ChunkSigner,
     Payload,
 )
+from objstore.s3.auth.unstated_hash import ADVICE, UnverifiedBodies
 from objstore.s3.protocol import checksums
 from objstore.s3.protocol.errors import S3Error, invalid_argument
-from objstore.s3.protocol.query import EVENT_LIST, merge_headers, query_of
+from objstore.s3.protocol.header_values import single_value
+from objstore.s3.protocol.query import merge_headers, merged_keys, query_of
+from objstore.s3.protocol.target import SUBRESOURCES, target_of
 from objstore.s3.settings import S3Settings
 
 AUTHENTICATION = "objstore.s3.authentication"
 """The environ key of the Authentication, in a request whose response checks its access key again."""
 _CONTENT_SHA256 = "HTTP_X_AMZ_CONTENT_SHA256"
+_ACL = "HTTP_X_AMZ_ACL"
 _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
 _URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
+_GLOBAL_REGION = "us-east-1"
+_GLOBAL_ROUTES = (("GET", "service"), ("PUT", "bucket"), ("GET", "bucket", "location"))
 _is_for_gateway = re.compile(r"(?!aws)[a-z][a-z0-9.+-]* +\S", re.IGNORECASE).match
 """An Authorization header with the credentials of another scheme, such as Basic."""
 
@@ -74,6 +81,8 @@ class Authentication:
         self._checks_region = settings.check_region
         self._accepts_v2_urls = settings.allow_signature_v2 is not False
         self._accepts_v2_headers = settings.allow_signature_v2 is True
+        self._minio = settings.minio
+        self._bodies = UnverifiedBodies()
 
     def signed(
         self, environ: Environ, query: Mapping[str, str], now_s: float, bucket_of_host: str | None
@@ -85,9 +94,30 @@ class Authentication:
         elif query and not _URL_SIGNATURE.isdisjoint(query):
             why = "Sign a request in the Authorization header or in the URL, not in both."
             raise invalid_argument("Authorization", None, why)
+        if not authorization and _ACL in environ and self._minio.ignores_unsigned_acl:
+            if _is_upload(environ, query, bucket_of_host):
+                return self._without_unsigned_acl(environ, query, now_s, bucket_of_host)
+        return self._verified(environ, authorization, query, now_s, bucket_of_host)
+
+    def _without_unsigned_acl(
+        self, environ: Environ, query: Mapping[str, str], now_s: float, bucket_of_host: str | None
+    ) -> VerifiedSignature:
+        """Verifies a presigned upload. Its x-amz-acl is removed unless the signature covers it. Raises S3Error."""
+        with suppress(S3Error):
+            return self._verified(environ, "", query, now_s, bucket_of_host)
+        for key in merged_keys(environ):
+            environ.pop(key, None)
+        del environ[_ACL]
+        return self._verified(environ, "", query, now_s, bucket_of_host)
+
+    def _verified(
+        self, environ: Environ, authorization: str, query: Mapping[str, str], now_s: float, bucket_of_host: str | None
+    ) -> VerifiedSignature:
         merge_headers(environ)
         if authorization.startswith(s3_signing.ALGORITHM):
-            return self._version_4(environ, signature_v4.claim_of_header(authorization, environ), now_s)
+            claim = signature_v4.claim_of_header(authorization, environ)
+            has_region = not self._checks_region or not _is_global(environ, claim, query, bucket_of_host)
+            return self._version_4(environ, claim, now_s, has_region=has_region)
         if authorization.startswith("AWS4-"):
             raise S3Error(
                 "NotImplemented",
@@ -106,7 +136,7 @@ class Authentication:
 
     def still_valid(self, key: AccessKey, environ: Environ, now_s: float) -> AccessKey:
         """Returns the present state of the key that has signed a request. Raises S3Error if it is no longer valid."""
-        found = self._key(wsgi_of(key.id), environ.get(_TOKEN), now_s)
+        found = self._key(wsgi_of(key.id), single_value(environ, _TOKEN), now_s)
         if not hmac.compare_digest(found.secret.encode(), key.secret.encode()):
             raise S3Error("SignatureDoesNotMatch")
         return found
@@ -162,7 +192,7 @@ class Authentication:
         nothing."""
         key_id = query.get("X-Amz-Credential", "").rsplit("/", 4)[0] or query.get("AWSAccessKeyId", "")
         token = query.get("X-Amz-Security-Token", query.get("x-amz-security-token"))
-        if token is not None:
+        if token:
             key_id = sessions.base_id_of(token) or ""
         key = self._find_key(key_id) if key_id else None
         return None if key is None else key.account
@@ -175,20 +205,25 @@ class Authentication:
         if self._checks_region and claim.region != self._region and has_region:
             message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
             raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
-        key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        key = self._key(claim.key_id, single_value(environ, _TOKEN), now_s)
         notes_of(environ).access_key = key.id
+        may_be_curl = claim.lifetime_s is None and self._minio.accepts_curl
+        is_unstated = may_be_curl and not content and _CONTENT_SHA256 not in environ
+        if is_unstated:
+            content = self._bodies.sha256(environ)
         content = content or _content(environ, is_required=claim.lifetime_s is None)
         canonical = signature_v4.canonical_request(claim, environ, content)
         text = s3_signing.string_to_sign(claim, canonical)
-        try:
-            _compare(s3_signing.signature(key.secret, claim, text), claim, text, canonical)
-        except S3Error:
-            if EVENT_LIST not in query_of(environ).values:
-                raise
-            # MinIO's client for Go signs the event types in the order in which it sends them.
-            canonical = signature_v4.canonical_request(claim, environ, content, sorts_values=False)
-            text = s3_signing.string_to_sign(claim, canonical)
-            _compare(s3_signing.signature(key.secret, claim, text), claim, text, canonical)
+        if not _matches(s3_signing.signature(key.secret, claim, text), claim.signature):
+            others = variants.of_version_4(claim, environ, content, may_be_curl=may_be_curl)
+            texts = (s3_signing.string_to_sign(claim, each) for each in others)
+            if not any(_matches(s3_signing.signature(key.secret, claim, each), claim.signature) for each in texts):
+                why = (
+                    f"With -T, curl 7.88 signs an empty body. {ADVICE}"
+                    if is_unstated and content != EMPTY_SHA256
+                    else ""
+                )
+                raise _mismatch(claim, text, canonical, why)
         signer = None
         if content in SIGNED_CHUNKS:
             chunk_key = s3_signing.signing_key(key.secret, claim.date, claim.region)
@@ -218,7 +253,7 @@ class Authentication:
     ) -> VerifiedSignature:
         if authorization:
             claim = signature_v2.claim_of_header(authorization)
-            text = environ.get("HTTP_X_AMZ_DATE") or environ.get("HTTP_DATE", "")
+            text = single_value(environ, "HTTP_X_AMZ_DATE") or single_value(environ, "HTTP_DATE")
             try:
                 self._check_skew(parsedate_to_datetime(text).timestamp(), now_s)
             except (TypeError, ValueError, OverflowError):
@@ -229,17 +264,15 @@ class Authentication:
             until_s = int(expires[:15]) if expires.isascii() and expires.isdigit() else 0
             if now_s >= until_s:
                 raise _expired(until_s, now_s, {})
-        key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        key = self._key(claim.key_id, single_value(environ, _TOKEN), now_s)
         notes_of(environ).access_key = key.id
         path = environ.get(RAW_TARGET, "").partition("?")[0] or quoted(environ["PATH_INFO"])
         if bucket_of_host:
             path = f"/{bucket_of_host}{path}"
         text = signature_v2.string_to_sign(claim, environ, path)
-        is_bucket_path = not bucket_of_host and environ["PATH_INFO"].count("/") == 1 and path != "/"
-        if is_bucket_path and not _matches(signature_v2.signature(key.secret, text), claim.signature):
-            # boto3 sends /bucket and signs /bucket/. Both paths name the bucket.
-            text = signature_v2.string_to_sign(claim, environ, f"{path}/")
-        _compare(signature_v2.signature(key.secret, text), claim, text)
+        if not _is_signed_v2(key, claim, text):
+            if not any(_is_signed_v2(key, claim, each) for each in variants.of_version_2(claim, environ, path)):
+                raise _mismatch(claim, text)
         content = _content(environ, is_required=False)
         if content in SIGNED_CHUNKS:
             raise S3Error("InvalidRequest", "A body in signed chunks requires signature version 4.")
@@ -247,7 +280,7 @@ class Authentication:
 
     def _key(self, key_id: str, token: str | None, now_s: float) -> AccessKey:
         """Returns the access key with this id. A temporary key is valid only with its token. Raises S3Error."""
-        if token is not None:
+        if token:
             return self._temporary_key(key_id, token, now_s)
         try:
             key = self._find_key(text_of(key_id))
@@ -280,6 +313,25 @@ class Authentication:
             raise S3Error("ServiceUnavailable", "The access key could not be looked up. Try again.") from None
 
 
+def _is_global(
+    environ: Environ, claim: s3_signing.ClaimV4, query: Mapping[str, str], bucket_of_host: str | None
+) -> bool:
+    """Returns whether a request is a ListBuckets, CreateBucket or GetBucketLocation for AWS's global endpoint.
+
+    Clients send these before they know a region. Raises S3Error.
+    """
+    level = target_of(environ["PATH_INFO"], bucket_of_host).level
+    route = environ["REQUEST_METHOD"], level, *SUBRESOURCES.intersection(query)
+    return claim.region == _GLOBAL_REGION and route in _GLOBAL_ROUTES
+
+
+def _is_upload(environ: Environ, query: Mapping[str, str], bucket_of_host: str | None) -> bool:
+    """Returns whether a request is a PutObject or a step of a multipart upload. Raises S3Error."""
+    is_of_object = target_of(environ["PATH_INFO"], bucket_of_host).level == "object"
+    is_write = environ["REQUEST_METHOD"] in ("PUT", "POST")
+    return is_of_object and is_write and SUBRESOURCES.intersection(query) <= {"uploadId", "uploads"}
+
+
 def _identify_assumed(key: AccessKey, assumed_by: str, environ: Environ) -> None:
     key.identify(environ)
     environ[ASSUMED_BY] = assumed_by
@@ -292,11 +344,12 @@ def check_rate_limits(environ: Environ) -> None:
 
 
 def check_unsigned(environ: Environ) -> None:
-    """Raises S3Error if a request without a signature has an Authorization header that is not meant for a gateway."""
+    """Raises S3Error if a request without a signature is ambiguous, or has a malformed Authorization header."""
     authorization = environ.get("HTTP_AUTHORIZATION")
     if authorization and not _is_for_gateway(authorization):
         why = f"The Authorization header must begin with {s3_signing.ALGORITHM} and a space."
         raise invalid_argument("Authorization", None, why)
+    query_of(environ).check_unambiguous()
 
 
 def _expired(until_s: float, now_s: float, fields: Mapping[str, str]) -> S3Error:
@@ -306,11 +359,11 @@ def _expired(until_s: float, now_s: float, fields: Mapping[str, str]) -> S3Error
 
 def _content(environ: Environ, *, is_required: bool) -> str:
     """Returns the validated x-amz-content-sha256 of a request. Raises S3Error."""
-    value: str | None = environ.get(_CONTENT_SHA256)
-    if value is None:
+    if _CONTENT_SHA256 not in environ:
         if is_required:
             raise S3Error("InvalidRequest", "The request requires an x-amz-content-sha256 header.")
         return UNSIGNED
+    value = single_value(environ, _CONTENT_SHA256)
     if value == UNSIGNED or value in CHUNKED or IS_DIGEST(value):
         return value
     if value.startswith("STREAMING-"):
@@ -360,21 +413,29 @@ def _declared(environ: Environ, *, has_trailer: bool) -> tuple[checksums.Checksu
     return checksums.declared(environ, has_trailer=has_trailer)
 
 
+def _is_signed_v2(key: AccessKey, claim: signature_v2.ClaimV2, text: str) -> bool:
+    return _matches(signature_v2.signature(key.secret, text), claim.signature)
+
+
 def _matches(expected: str, given: str) -> bool:
     return hmac.compare_digest(expected.encode(), given.encode("latin-1", "replace"))
 
 
-def _compare(expected: str, claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, text: str, canonical: str = "") -> None:
-    """Raises S3Error if the signatures differ.
-
-    The error includes the text that the server signed, which helps the authors of clients. It includes no secret.
-    """
+def _compare(expected: str, claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, text: str) -> None:
+    """Raises S3Error if the signatures differ."""
     if not _matches(expected, claim.signature):
-        fields = {"AWSAccessKeyId": claim.key_id, "SignatureProvided": claim.signature}
-        for name, signed in (("StringToSign", text), ("CanonicalRequest", canonical)):
-            if signed:
-                fields |= {name: signed, f"{name}Bytes": signed.encode("latin-1", "replace").hex(" ")}
-        raise S3Error("SignatureDoesNotMatch", fields=fields)
+        raise _mismatch(claim, text)
+
+
+def _mismatch(
+    claim: signature_v2.ClaimV2 | s3_signing.ClaimV4, text: str, canonical: str = "", why: str = ""
+) -> S3Error:
+    """The error includes the text that the server signed, which helps the authors of clients. It includes no secret."""
+    fields = {"AWSAccessKeyId": claim.key_id, "SignatureProvided": claim.signature}
+    for name, signed in (("StringToSign", text), ("CanonicalRequest", canonical)):
+        if signed:
+            fields |= {name: signed, f"{name}Bytes": signed.encode("latin-1", "replace").hex(" ")}
+    return S3Error("SignatureDoesNotMatch", why, fields)
 
 
 @lru_cache(maxsize=256)
