@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Literal, Self
 
 from objstore.config.settings import (
@@ -19,17 +20,11 @@ from objstore.config.settings import (
     text,
 )
 from objstore.http.client.service_url import parse_url
+from objstore.s3.minio_behaviour import MINIO_DEFAULTS as MINIO_DEFAULTS
+from objstore.s3.minio_behaviour import MinioBehaviour
 
 _is_domain = re.compile(r"(?:[a-z0-9][a-z0-9-]{0,62}\.){0,20}[a-z][a-z0-9-]{0,62}").fullmatch
 _is_origin = re.compile(r"[\x21-\x7e]{1,1024}").fullmatch
-MINIO_DEFAULTS = {
-    "default_cors_origins": "*",
-    "allow_signature_v2": "yes",
-    "storage_domain": "",
-    "refuse_existing_bucket": "yes",
-    "ignore_public_acls": "yes",
-}
-"""The defaults that minio_defaults selects."""
 
 
 def parse_domains(value: str) -> tuple[str, ...]:
@@ -162,6 +157,10 @@ class S3Settings(Settings):
     multi_delete_concurrency: int = setting(
         "128", number(1, 1000), "How many keys of a DeleteObjects request are deleted concurrently.", advanced=True
     )
+
+    @cached_property
+    def minio(self) -> MinioBehaviour:
+        return MinioBehaviour(self.minio_defaults)
 
     @classmethod
     def from_pairs(
