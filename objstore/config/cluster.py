@@ -9,7 +9,7 @@ import dataclasses
 import re
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import IniFile, read_ini
@@ -58,6 +58,7 @@ OWN_SECTION = "objstore"
 TRAFFIC_KEY = "cluster_traffic"
 EXEMPT_KEY = "unauthenticated_hosts"
 POLICY_SECTION = re.compile(r"storage-policy:(?P<index>\d+)")
+Switch = bool | Literal["auto"]
 ENGINE_KEY = "diskfile_module"
 CONVERT_KEY = "convert_to"
 ENGINE_MODULES = {FILE_ENGINE: "", PACKED_ENGINE: "egg:objstore#packed", UNPACKING_ENGINE: "egg:objstore#unpacking"}
@@ -88,6 +89,16 @@ class RecordingSettings(NamedTuple):
     bucket_log_interval_s: float = 60.0
 
 
+class MinioSwitches(NamedTuple):
+    """The settings minio_grants and drop_leading_slash. The value "auto" follows minio_defaults.
+
+    They are in this file because every node, including one that joins later, must have the same values.
+    """
+
+    grants: Switch = False
+    drops_leading_slash: Switch = False
+
+
 @dataclass(frozen=True, slots=True)
 class Cluster:
     """The content of swift.conf, and its directory, which also holds the rings."""
@@ -104,6 +115,14 @@ class Cluster:
     """0 if usage is not counted."""
     prefers_repair: bool = False
     stored_format: int = 4
+    minio: MinioSwitches = MinioSwitches()
+
+
+def _boolean_or_auto(value: str) -> Switch:
+    return "auto" if value.lower() == "auto" else bool(boolean.parse(value))
+
+
+_switch = SettingType(_boolean_or_auto, "yes, no or auto", is_plain=True)
 
 
 def _target_names(value: str) -> tuple[str, ...]:
@@ -151,6 +170,20 @@ class OwnSettings(Settings):
         choice("clients", "repair"),
         "What comes first on a busy node. With clients, the repair of replicas, fragments and databases has a lower "
         "priority than requests. With repair, it has the same priority and never pauses.",
+    )
+    minio_grants: Switch = setting(
+        "no",
+        _switch,
+        "Whether policies also grant what they grant on MinIO: s3:PutObject covers tags and a canned ACL without "
+        "effect, and ListBuckets shows a bucket to a user who may list a part of it. A Deny still applies. With auto, "
+        "which a new cluster of `objstore server` has, it follows minio_defaults.",
+    )
+    drop_leading_slash: Switch = setting(
+        "no",
+        _switch,
+        "Whether both APIs ignore the slashes at the start of a key, as MinIO does. Stored keys that begin with a "
+        "slash are unreachable while it is on. With auto, which a new cluster of `objstore server` has, it follows "
+        "minio_defaults.",
     )
     usage: bool = setting("yes", boolean, "Count the requests and bytes of each user and bucket.")
     usage_names_max: int = setting(
@@ -294,7 +327,8 @@ def load_cluster(swift_dir: Path) -> Cluster:
     )
     hosts, usage_names_max = own.unauthenticated_hosts, own.usage_names_max if own.usage else 0
     rest = traffic, hosts, recording, usage_names_max, own.prefer == "repair", own.stored_format
-    return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, *rest)
+    minio = MinioSwitches(own.minio_grants, own.drop_leading_slash)
+    return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, *rest, minio)
 
 
 def _pairs(ini: IniFile, section: str) -> dict[str, str]:

@@ -15,7 +15,8 @@ from functools import lru_cache, partial
 from typing import Any
 
 from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys, is_signed
-from objstore.config.boot import settings_for
+from objstore.config.boot import settings_for, swift_dir_of
+from objstore.config.cluster import FILE_NAME, MinioSwitches, load_cluster
 from objstore.config.settings import reads
 from objstore.core.errors import Damaged, RetryNeeded
 from objstore.core.http.headers import NO_ROUTE, lowered, title
@@ -45,6 +46,7 @@ from objstore.s3.forms.upload import FormUpload
 from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
 from objstore.s3.minio_admin.endpoint import MINIO_PREFIX, admin_response, is_admin_request
+from objstore.s3.minio_behaviour import switched_on
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers
 from objstore.s3.protocol.cors_rules import default_headers
@@ -67,7 +69,13 @@ _NO_ROUTE = title(NO_ROUTE)
 
 
 class S3:
-    def __init__(self, app: WSGIApp, settings: S3Settings, clock: Clock | None = None) -> None:
+    def __init__(
+        self, app: WSGIApp, settings: S3Settings, clock: Clock | None = None, minio: MinioSwitches | None = None
+    ) -> None:
+        self._entries = {
+            keys.REGION: settings.location,
+            **switched_on(minio or MinioSwitches(), settings.minio_defaults),
+        }
         self._app = app
         self._swift_app = SwiftSharing(SwiftTags(SwiftSubresources(app, settings), settings))
         self._settings = settings
@@ -85,7 +93,7 @@ class S3:
         self._authentication = Authentication(CombinedAccessKeys(sources), self._settings)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        environ[keys.REGION] = self._settings.location
+        environ.update(self._entries)
         bucket, is_website = self._route_of_host(environ.get("HTTP_HOST", ""))
         if is_website:
             return self._serve(environ, start_response, bucket, is_website=True)
@@ -287,6 +295,8 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     settings = settings_for(S3Settings, global_conf, local_conf)
     if not settings.enabled:
         return lambda app: SwiftTags(SwiftSubresources(app, settings), settings)
+    swift_dir = swift_dir_of(global_conf)
+    minio = load_cluster(swift_dir).minio if (swift_dir / FILE_NAME).exists() else MinioSwitches()
     capabilities.register(
         "s3api",
         max_bucket_listing=settings.max_bucket_listing,
@@ -300,7 +310,7 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
         **({"aws_bucket_defaults": True} if settings.aws_bucket_defaults else {}),
         **({} if settings.website_domain else {"websites": False}),
     )
-    return lambda app: S3(app, settings)
+    return lambda app: S3(app, settings, minio=minio)
 
 
 def _has_owner(names: BucketNames, environ: Environ, bucket: str) -> bool:

@@ -3,11 +3,20 @@
 An operation reaches them as `call.settings.minio`, and never reads `minio_defaults` itself. Each difference has a row
 in the table "MinIO's behaviour" of doc/coming-from-minio.md, and a test against the real MinIO. A behaviour of MinIO
 that weakens protection does not belong here.
+
+Two differences change the meaning of stored policies and keys, so they have settings of their own. They also concern
+the Swift API and authorization, which lie below this package, and therefore travel in the environ:
+
+    minio_grants          s3/access/initial.py, s3/access/visible_buckets.py, authz/request_parser.py
+    drop_leading_slash    http/wsgi/leading_slash.py
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+
+from objstore.config.cluster import MinioSwitches
+from objstore.http.wsgi.environ import DROPS_LEADING_SLASH, MINIO_GRANTS
 
 MINIO_DEFAULTS = {
     "default_cors_origins": "*",
@@ -17,6 +26,12 @@ MINIO_DEFAULTS = {
     "ignore_public_acls": "yes",
 }
 """The defaults that minio_defaults selects for other settings."""
+
+
+def switched_on(switches: MinioSwitches, has_minio_defaults: bool) -> dict[str, bool]:
+    """Returns the entries that the environ of every client's request gets."""
+    values = {MINIO_GRANTS: switches.grants, DROPS_LEADING_SLASH: switches.drops_leading_slash}
+    return {key: True for key, value in values.items() if (has_minio_defaults if value == "auto" else value)}
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,12 +59,13 @@ class Site(ProxyClient):
     """A client of the pipeline. The `who` argument of its methods is account:user, or None for an anonymous client.
 
     inside: Wraps the proxy in further filters.
+    minio: The cluster's MinioSwitches.
     address: The client's address.
     iam_keys: The Signer of each account:user who is an IAM user.
     system: A client below the auth filter and the gatekeeper. It bypasses all rules and sees system metadata.
     """
 
-    def __init__(self, proxy, users=USERS, inside=lambda app: app, **settings):
+    def __init__(self, proxy, users=USERS, inside=lambda app: app, minio=None, **settings):
         app = VersionedWrites(Symlink(inside(proxy.app), SymlinkSettings()), VersionedWritesSettings(), Limits())
         app = CopyFilter(ContainerQuotas(Slo(Dlo(app, DloSettings(), 10_000), SloSettings())), Limits())
         auth = Tempauth(
@@ -73,7 +74,7 @@ class Site(ProxyClient):
         swift = ListingFormats(
             Bulk(Tempurl(Formpost(auth, FormpostSettings()), TempurlSettings()), BulkSettings(), 1 << 30)
         )
-        s3 = S3(swift, parsed(S3Settings, **settings))
+        s3 = S3(swift, parsed(S3Settings, **settings), minio=minio)
         s3.take_access_keys([proxy.app.access_keys, auth.access_keys])
         proxy.app.take_access_keys([auth.access_keys])
         super().__init__(proxy.app.at_the_edge(Gatekeeper(s3, GatekeeperSettings())))

@@ -289,6 +289,7 @@ def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
         policies=tuple(policies),
         encrypts_traffic=arguments.encrypt_traffic,
         engine=arguments.engine,
+        replaces_minio=getattr(arguments, "replaces_minio", False),  # Only objstore server sets it.
     )
 
 

@@ -120,6 +120,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     parser = argparse.ArgumentParser(prog="objstore up")
     up.add_arguments(parser)
     options = parse_with_variables(parser, [str(directory.root), "--drives", *map(str, drives)], environ)
+    options.replaces_minio = True
 
     declaration = settings.declaration_of(variables)
     declaration.prepare = place.record if place else None

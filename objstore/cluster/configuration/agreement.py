@@ -35,8 +35,10 @@ AGREED: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "disable_encryption": ("no", ("encryption",)),
     "active_root_secret_id": ("", ("keymaster",)),
     "reseller_prefix": ("AUTH", ("tempauth",)),
-    "consistency": (OwnSettings.keys()["consistency"].metadata["default"], (OWN_SECTION,)),
-    "stored_format": (OwnSettings.keys()["stored_format"].metadata["default"], (OWN_SECTION,)),
+    **{
+        key: (OwnSettings.keys()[key].metadata["default"], (OWN_SECTION,))
+        for key in ("consistency", "stored_format", "minio_grants", "drop_leading_slash")
+    },
 } | {key: (item.metadata["default"], (LIMITS_SECTION,)) for key, item in LimitSettings.keys().items()}
 """The default of each setting, and the components that read it. Users see the description in the first of them."""
 _ON_EVERY_NODE = {

@@ -128,6 +128,13 @@ _STORED_FORMAT = """\
 stored_format = {}
 """
 
+MINIO_SWITCHES = """\
+# While minio_defaults is on, policies grant what they grant on MinIO, and a key's leading slash is ignored.
+minio_grants = auto
+drop_leading_slash = auto
+"""
+"""The lines that end swift.conf in a new cluster of `objstore server`."""
+
 
 @dataclass(frozen=True, slots=True)
 class Admin:

@@ -29,7 +29,7 @@ from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.server import ServerSettings
 from objstore.consistency.fault_tolerance import database_replicas_for
 from objstore.core.policy import PACKED_ENGINE, ErasureScheme
-from objstore.core.stored_formats import LATEST_FORMAT
+from objstore.core.stored_formats import CHECKSUMS_FORMAT, LATEST_FORMAT
 from objstore.erasure.library import unavailable_reason
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.disk.devices import LINKED_DATA
@@ -77,6 +77,7 @@ class InitPlan:
     drives: The name and the data directory of each drive of the only node. If it is empty, the data is stored in DIR.
     has_rsync: Whether the replicators use rsync, which requires a daemon.
     engine: The storage engine of the policies that name none.
+    replaces_minio: Whether the cluster gets those of MinIO's behaviours that are safe only in a new one.
     """
 
     nodes: int = 4
@@ -92,6 +93,7 @@ class InitPlan:
     encrypts_traffic: bool = False
     shares_processes: bool = False
     engine: str = PACKED_ENGINE
+    replaces_minio: bool = False
 
     @property
     def all_policies(self) -> tuple[PolicyPlan, ...]:
@@ -238,6 +240,8 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin, readable_format: int =
     text = ini_templates.swift_conf(
         prefix, suffix, policy_names, plan.encrypts_traffic, engines, schemes, readable_format
     )
+    if plan.replaces_minio and readable_format >= CHECKSUMS_FORMAT:  # Earlier releases refuse these keys.
+        text += ini_templates.MINIO_SWITCHES
     write_new(etc / "swift.conf", text, 0o600)
     fernet_key = base64.urlsafe_b64encode(secrets.token_bytes(32)).decode()
     port = plan.port or free_port(plan.ip)
