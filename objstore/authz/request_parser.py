@@ -165,7 +165,7 @@ def _of_object(environ: Environ, version: str) -> Operation:
         return _with_upload_effects(operation, environ)
     if version:
         action, values["s3:versionid"] = _VERSION_ACTIONS[action], (_canonical(version),)
-    if_tagged = (Permission(f"{action}Tagging", GrantedBy.MAIN_GRANT),) if keys.COPIES_TAGS in environ else ()
+    if_tagged = (_for_tags(f"{action}Tagging", environ),) if keys.COPIES_TAGS in environ else ()
     return Operation(method, account, bucket, key, (Permission(action), *further), values, if_tagged)
 
 
@@ -178,13 +178,18 @@ def _with_upload_effects(operation: Operation, environ: Environ) -> Operation:
     values = {key: value for key, value in operation.values.items() if not key.startswith(REQUEST_TAG[:-1])}
     tags = stored_tags(lambda name: environ.get(environ_key(name)))
     if tags:
-        permissions.append(Permission("s3:PutObjectTagging", GrantedBy.MAIN_GRANT))
+        permissions.append(_for_tags("s3:PutObjectTagging", environ))
         values |= tag_values(tags)
     if sets_expiry(environ):
         permissions.append(Permission("s3:DeleteObject"))
     if keys.COPY_SOURCE in environ:
         values[COPY_SOURCE] = (environ[keys.COPY_SOURCE],)
     return replace(operation, permissions=tuple(dict.fromkeys(permissions)), values=values)
+
+
+def _for_tags(action: str, environ: Environ) -> Permission:
+    """Returns the permission for the tags of an upload or of a copy's source. On MinIO they need no grant."""
+    return Permission(action, GrantedBy.DEFAULT if keys.MINIO_GRANTS in environ else GrantedBy.MAIN_GRANT)
 
 
 def _canonical(version: str) -> str:

@@ -28,6 +28,7 @@ from objstore.cli.doctor.clock import check_clock_skew, clock_warnings
 from objstore.cli.doctor.clock import describe_clock as shown_clock
 from objstore.cli.doctor.copies import copy_warnings
 from objstore.cli.doctor.drives import check_drives
+from objstore.cli.doctor.minio_grants import minio_grants_offer
 from objstore.cli.doctor.report_file import STANDARD_OUTPUT, write_report
 from objstore.cli.doctor.takeover import takeover_warnings
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
@@ -94,6 +95,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     findings = [each for each in findings if each not in warnings]
     warnings += [*clock_warnings(), *certificate_warnings(public, now)]
     warnings += [*copy_warnings(root), *takeover_warnings(root)] if root else []
+    warnings += minio_grants_offer(root.etc, root.proxy_conf) if root else []
     findings, warnings = ([_for_directory(each, root) for each in found] for found in (findings, warnings))
     lines = [
         *([f"storage servers admit: {' '.join(allowed)}, and this node"] if allowed else []),

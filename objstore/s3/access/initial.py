@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from objstore.authz.admission import VersionEffect, VersionState
 from objstore.authz.bucket_access import (
     BLOCK,
+    BLOCK_PUBLIC_ACLS,
     BLOCKS,
     ENFORCED,
     IGNORE_PUBLIC_ACLS,
@@ -17,15 +18,18 @@ from objstore.authz.bucket_access import (
     WRITER,
     BucketAccess,
 )
+from objstore.authz.operation import GrantedBy, Permission, S3Request
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, OWNER_FULL_CONTROL, Grants
 from objstore.core.http.headers import environ_key
-from objstore.s3.access.requested import has_headers, of_headers
+from objstore.http.wsgi.environ import MINIO_GRANTS, S3_REQUEST
+from objstore.s3.access.requested import has_headers, of_headers, only_canned_name
 from objstore.s3.access.settings import access_of, stored_acl
 from objstore.s3.admission import check_attributes
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 
 _OWNERSHIP = "HTTP_X_AMZ_OBJECT_OWNERSHIP"
+_DISCARDED_ACL = Permission("s3:PutObjectAcl", GrantedBy.DEFAULT)
 
 
 def new_bucket_headers(call: S3Call, sysmeta: Mapping[str, str]) -> dict[str, str]:
@@ -61,6 +65,27 @@ def new_bucket_headers(call: S3Call, sysmeta: Mapping[str, str]) -> dict[str, st
     return {**{f"x-container-sysmeta-{name}": value for name, value in values.items()}, **headers}
 
 
+def discard_idle_acl(call: S3Call) -> None:
+    """With minio_grants, makes an upload ignore a canned ACL that would change nothing now. Raises S3Error.
+
+    The upload then needs no grant of s3:PutObjectAcl, but Denies and conditions still see the ACL. It is not stored,
+    because a later change of the bucket's settings would give it an effect. An operation calls this before its first
+    subrequest.
+    """
+    if MINIO_GRANTS not in call.environ or (name := only_canned_name(call)) not in CANNED_OF_OBJECTS:
+        return
+    access = access_of(call, call.bucket_info)
+    owner = _owner_of_new(call, access, has_acl=True)
+    grants = Grants.canned(name, owner, call.owner)
+    if grants.is_public and BLOCK_PUBLIC_ACLS in access.blocks:
+        return
+    effective = access.effective(grants)
+    if owner == _owner_of_new(call, access, has_acl=False) and (effective is None or effective.is_private):
+        request: S3Request = call.environ[S3_REQUEST]
+        further = tuple(_DISCARDED_ACL if each.action == _DISCARDED_ACL.action else each for each in request.further)
+        call.environ[S3_REQUEST] = request._replace(further=further)
+
+
 def new_object_headers(call: S3Call) -> dict[str, str]:
     """Returns the access headers that a PUT or copy stores with the object, as environ keys. Raises S3Error.
 
@@ -68,27 +93,28 @@ def new_object_headers(call: S3Call) -> dict[str, str]:
     """
     key = call.signed.key if call.signed is not None else None
     is_own = key is not None and key.account == call.account
-    has_acl = has_headers(call)
+    has_acl = has_headers(call) and _DISCARDED_ACL not in call.environ[S3_REQUEST].further
     if is_own and not has_acl:
         return {}
     access = access_of(call, call.bucket_info)
-    writer = call.owner if key is None or is_own else key.owner
-    owner = _owner_of_new(call, writer, access, has_acl=has_acl)
-    grants = of_headers(call, owner, call.owner, CANNED_OF_OBJECTS) or Grants.private(owner)
+    owner = _owner_of_new(call, access, has_acl=has_acl)
+    grants = (of_headers(call, owner, call.owner, CANNED_OF_OBJECTS) if has_acl else None) or Grants.private(owner)
     is_default = grants.is_private and owner == call.owner
     # A bucket without ACLs accepts only the canned ACL that states its own rule.
-    if is_default and call.environ.get("HTTP_X_AMZ_ACL") in (None, OWNER_FULL_CONTROL):
+    if is_default and (not has_acl or call.environ.get("HTTP_X_AMZ_ACL") in (None, OWNER_FULL_CONTROL)):
         return {}
     check_attributes(call, VersionEffect.CREATE, VersionState(grants=grants))
     return {} if is_default else {environ_key(OBJECT_ACL): grants.dump()}
 
 
-def _owner_of_new(call: S3Call, writer: str, access: BucketAccess, *, has_acl: bool) -> str:
+def _owner_of_new(call: S3Call, access: BucketAccess, *, has_acl: bool) -> str:
     """Returns the owner of a new object.
 
     The bucket's ownership setting decides. Without that setting, the writer owns the object only if the request
     specifies an ACL.
     """
-    gives_away = call.environ.get("HTTP_X_AMZ_ACL") == OWNER_FULL_CONTROL
+    key = call.signed.key if call.signed is not None else None
+    writer = call.owner if key is None or key.account == call.account else key.owner
+    gives_away = has_acl and call.environ.get("HTTP_X_AMZ_ACL") == OWNER_FULL_CONTROL
     is_writers = {ENFORCED: False, PREFERRED: not gives_away, WRITER: True}.get(access.ownership, has_acl)
     return writer if is_writers else call.owner

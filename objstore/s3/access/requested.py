@@ -32,6 +32,11 @@ def has_headers(call: S3Call) -> bool:
     return _CANNED in call.environ or not _GRANTS.keys().isdisjoint(call.environ)
 
 
+def only_canned_name(call: S3Call) -> str:
+    """Returns the request's canned ACL, or "" if it has none or also has grants."""
+    return str(call.environ.get(_CANNED, "")) if _GRANTS.keys().isdisjoint(call.environ) else ""
+
+
 def of_headers(
     call: S3Call, owner: str, bucket_owner: str, canned: Collection[str], current: Grants | None = None
 ) -> Grants | None:
