@@ -28,6 +28,7 @@ from objstore.s3.access.acls import bucket_grants
 from objstore.s3.access.initial import new_bucket_headers
 from objstore.s3.access.requested import of_headers
 from objstore.s3.access.settings import pieces_of
+from objstore.s3.access.visible_buckets import is_visible
 from objstore.s3.actions import amend
 from objstore.s3.call import SOURCE, S3Call
 from objstore.s3.iam.caller import IamCaller
@@ -109,10 +110,14 @@ def _granted_names(call: S3Call) -> list[str]:
 
 
 def _rows_by_policy(call: S3Call, prefix: str, marker: str) -> list[dict[str, str]]:
-    """Returns the rows of the buckets that a chosen key or its session may list or locate. Raises S3Error."""
+    """Returns the rows of the buckets that a chosen key or its session may list or locate. Raises S3Error.
+
+    With minio_grants, this applies to every caller with identity policies, and a part of a bucket suffices.
+    """
     assert call.signed is not None
     key, principal = call.signed.key, principal_of(call.environ)
-    if principal is None or not is_chosen_id(principal.key_id):
+    has_minio_grants = keys.MINIO_GRANTS in call.environ
+    if principal is None or not (has_minio_grants or is_chosen_id(principal.key_id)):
         return []
     caller = IamCaller(call.environ, key.account, key.owner, key.user, False, principal)
     session_policy = session_policy_of(call.environ)
@@ -130,9 +135,11 @@ def _rows_by_policy(call: S3Call, prefix: str, marker: str) -> list[dict[str, st
     response = unconfined.request_account("GET", query=query, is_authorized=True)
     if not response.is_success:
         raise call.failure(response)
-    turns, rows = TimeSlice(), []
+    turns, rows, is_chosen = TimeSlice(), [], is_chosen_id(principal.key_id)
     for row in call.json(response, LISTING_BYTES_MAX):
-        if any(all(verdicts(action, row["name"])) for action in _SHOWING_A_BUCKET):
+        name = row["name"]
+        is_allowed = is_chosen and any(all(verdicts(action, name)) for action in _SHOWING_A_BUCKET)
+        if is_allowed or (has_minio_grants and is_visible(call, caller, name, turns)):
             rows.append(row)
         turns.give()
     return rows

@@ -20,7 +20,7 @@ from objstore.http.wsgi.environ import READ_KEY
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.s3 import encryption
-from objstore.s3.access.initial import new_object_headers
+from objstore.s3.access.initial import discard_idle_acl, new_object_headers
 from objstore.s3.access.tag_count import may_read_tags
 from objstore.s3.auth.payload import Payload
 from objstore.s3.call import VERSION_ID, S3Call, invalid_range, query_of_version, written_version
@@ -185,6 +185,7 @@ def check_storage_class(call: S3Call) -> None:
 
 
 def put(call: S3Call) -> Response:
+    discard_idle_acl(call)
     check_storage_class(call)
     if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:
         raise S3Error("MissingContentLength")

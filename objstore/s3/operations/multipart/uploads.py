@@ -19,7 +19,7 @@ from objstore.http.wsgi.response import Response
 from objstore.object_layer.service import ObjectService
 from objstore.object_layer.uploads import StoredUpload
 from objstore.s3 import encryption
-from objstore.s3.access.initial import new_object_headers
+from objstore.s3.access.initial import discard_idle_acl, new_object_headers
 from objstore.s3.call import S3Call
 from objstore.s3.expiration import abort_headers
 from objstore.s3.operations import object_lock
@@ -47,6 +47,7 @@ _UPLOADS_MAX = 1000
 
 
 def create(call: S3Call) -> Response:
+    discard_idle_acl(call)
     listed_class = storage_classes.row_parameters(storage_classes.requested(call.environ))
     kind = ChecksumKind.of_request(call.environ)
     headers = policy_values.stored_headers(call)
