@@ -16,6 +16,7 @@ from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.operation import NULL_VERSION_MARK, S3Request, Values
 from objstore.authz.policy.condition_keys import CREATES_OBJECT, EXISTING_TAG, applies_to
 from objstore.authz.policy.document import ANONYMOUS
+from objstore.authz.policy.minio_actions import MINIO_ACTION
 from objstore.authz.s3_acl import arn_of
 from objstore.core.entries import stored_name
 from objstore.core.object_tags import stored_tags
@@ -55,6 +56,8 @@ class ConditionValues:
         if read is not None:
             value = read(self)
             return (value,) if value else ()
+        if key == MINIO_ACTION:
+            return self.environ[S3_REQUEST].values.get(key, ()) if S3_REQUEST in self.environ else ()
         if not applies_to(key, action):
             return ()
         if key.startswith(EXISTING_TAG):

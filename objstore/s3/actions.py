@@ -23,6 +23,7 @@ from objstore.authz.operation import (
     precondition_values,
     tag_values,
 )
+from objstore.authz.policy import minio_actions
 from objstore.authz.policy.actions import DELETE_SNAPSHOT
 from objstore.authz.policy.condition_keys import COPY_SOURCE, CREATES_OBJECT, IF_MATCH, OF_SOME_ACTIONS
 from objstore.authz.policy.conditions import CONDITION_HEADERS
@@ -150,6 +151,9 @@ def s3_request(
     is_plain = not query and headers.keys() <= _CONTENT_ONLY
     if not is_plain:
         headers = {key: value for key, value in headers.items() if _is_used(key, method, query, headers)}
+    values = {} if is_plain else _values(method, query, headers) | _lock_values(action, headers)
+    if target.key is None and (minio_action := _minio_action(method, target, query)):
+        values[minio_actions.MINIO_ACTION] = (minio_action,)
     return S3Request(
         action,
         () if is_plain else _further(action, headers),
@@ -159,7 +163,7 @@ def s3_request(
         headers,
         "" if signed is None else signed.version,
         signed is not None and signed.is_url,
-        {} if is_plain else _values(method, query, headers) | _lock_values(action, headers),
+        values,
     )
 
 
@@ -177,6 +181,17 @@ def parse_copy_source(text: str) -> tuple[str, str, str | None]:
     path, found, version = text.partition("?versionId=")
     bucket, _, key = _text(unquote_plus(path, encoding="latin-1")).removeprefix("/").partition("/")
     return bucket, key, unquote(version) if found else None
+
+
+def _minio_action(method: str, target: S3Target, query: Mapping[str, str]) -> str:
+    """Returns MinIO's own action for a request on a bucket or the service, or ''. A purge adds its own."""
+    if target.bucket is None:
+        return minio_actions.LISTEN if "events" in query else ""
+    if "replication-reset" in query or "replication-reset-status" in query:
+        return minio_actions.RESET_REPLICATION
+    if method == "DELETE" and "cors" in query:
+        return minio_actions.DELETE_CORS
+    return minio_actions.HEAD_BUCKET if method == "HEAD" else ""
 
 
 def _is_used(key: str, method: str, query: Mapping[str, str], headers: Mapping[str, str]) -> bool:

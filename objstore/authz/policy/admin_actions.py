@@ -25,6 +25,15 @@ _NAMES = """
 """
 ADMIN_ACTIONS = frozenset(ADMIN_SERVICE + name for name in _NAMES.split()) | {DELETE_SNAPSHOT}
 """MinIO's actions, including those of routes that are refused in any case, and one of objstore's."""
+_SERVED = """
+    AddUserToGroup AttachUserOrGroupPolicy ConfigUpdate CreatePolicy CreateServiceAccount CreateUser DataUsageInfo
+    DeletePolicy DeleteSnapshot DeleteUser DisableGroup DisableUser EnableGroup EnableUser GetBucketQuota
+    GetBucketTarget GetGroup GetPolicy GetUser ListGroups ListServiceAccounts ListTier ListUserPolicies ListUsers
+    RemoveServiceAccount RemoveUserFromGroup ReplicationDiff ServerInfo ServerTrace ServiceRestart SetBucketQuota
+    SetBucketTarget UpdatePolicyAssociation UpdateServiceAccount
+"""
+SERVED_ADMIN_ACTIONS = frozenset(ADMIN_SERVICE + name for name in _SERVED.split())
+"""The actions that some request here has."""
 _EVERYTHING = PolicyPatterns(("*",), is_inverted=False)
 
 

@@ -126,8 +126,8 @@ _UNSUPPORTED = {
 }
 UNSUPPORTED_ACTIONS = frozenset(
     f"{service}:{name}" for service, names in _UNSUPPORTED.items() for name in names.split()
-)
-"""The actions of requests that are refused in any case, so that a Deny for them is fulfilled."""
+) | {"s3:PutObjectFanOut"}
+"""The actions of requests that are refused in any case, so that a Deny for them is fulfilled. The last is MinIO's."""
 
 OF_BUCKETS = OBJECT_ACTIONS | BUCKET_ACTIONS
 OF_IDENTITIES = OF_BUCKETS | ACCOUNT_ACTIONS | {CHANGES_ACCOUNT, ASSUME_ROLE, *IAM_ACTIONS}

@@ -39,6 +39,7 @@ from objstore.authz.policy.conditions import (
     read_conditions,
     single_valued,
 )
+from objstore.authz.policy.minio_actions import MINIO_ACTION, minio_actions_in
 from objstore.authz.policy.wildcards import matches, matches_every, matches_some
 from objstore.core.errors import BadRequest
 
@@ -57,6 +58,7 @@ ID_MARK = ":id/"
 """What precedes the ID of an IAM user or a role among its names: `test::id/AIDA…`. No later identity gets that name."""
 _S3_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:s3:[^:]*:[^:]*:(.+)", re.DOTALL)
 _ANY_PRINCIPAL = "*"
+_UNSUPPORTED = frozenset(action.lower() for action in UNSUPPORTED_ACTIONS)
 _OTHER_ARN = re.compile(r"arn:[a-z-]+:(?!s3:)[a-z0-9-]+:")
 _ACTION = re.compile(r"\*|[A-Za-z0-9-]+:[A-Za-z0-9*?-]+")
 _OF_IDENTITIES = ConditionKeys(is_identity_key, lambda name: is_variable(name) or is_other_key(name))
@@ -122,6 +124,7 @@ class PolicyStatement:
     actions: The action patterns, in lower case.
     unmatched: The principals, as written, that can match no caller here.
     is_bound: Whether it names IAM users and roles by their IDs only (authz/policy/bindings.py).
+    withheld: The actions of MinIO that a Deny names, or that an Allow excepts (minio_actions.py).
     """
 
     name: str
@@ -133,12 +136,16 @@ class PolicyStatement:
     conditions: tuple[PolicyCondition, ...]
     unmatched: tuple[str, ...] = ()
     is_bound: bool = False
+    withheld: frozenset[str] = frozenset()
 
     def fits(self, asked: PolicyRequest) -> bool:
         if not self._applies_to_caller(asked):
             return False
         action = asked.action.lower()
-        if any(matches(pattern, action) for pattern in self.actions.patterns) == self.actions.is_inverted:
+        is_named = any(matches(pattern, action) for pattern in self.actions.patterns)
+        if self.withheld and not is_named:
+            is_named = not self.withheld.isdisjoint(asked.facts(MINIO_ACTION))
+        if is_named == self.actions.is_inverted:
             return False
         if asked.extent is not KeyCoverage.OBJECT:
             return self._fits_extent(asked)
@@ -260,7 +267,7 @@ def parse_policy(text: str, bucket: str | None) -> AccessPolicy:
 def statements_of(text: str) -> list[Mapping[str, Any]]:
     """Returns the JSON objects of a policy's statements. Raises BadRequest."""
     try:
-        content = json.loads(text, object_pairs_hook=_unique_keys)
+        content = json.loads(text, object_pairs_hook=unique_keys)
     except json.JSONDecodeError as error:
         raise BadRequest(f"Policies must be valid JSON: {_syntax_problem(error)}") from None
     except (ValueError, RecursionError):
@@ -291,7 +298,7 @@ def _syntax_problem(error: json.JSONDecodeError) -> str:
     return f"{error.msg.removesuffix(' at')} at line {error.lineno}, column {error.colno}"
 
 
-def _unique_keys(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
+def unique_keys(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
     """Builds a JSON object and refuses duplicate keys, whose meaning here could differ from the author's intent."""
     found = dict(pairs)
     if len(found) != len(pairs):
@@ -329,6 +336,7 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> P
         PolicyPatterns(patterns, resources.is_inverted),
         conditions_of(content, keys),
         unmatched,
+        withheld=withheld_by(effect == "Allow", actions),
     )
     if bucket is not None:
         _check_actions(statement)
@@ -344,6 +352,10 @@ def actions_of(content: Mapping[str, Any]) -> PolicyPatterns:
     return PolicyPatterns(tuple(action.lower() for action in actions.patterns), actions.is_inverted)
 
 
+def withheld_by(allows: bool, actions: PolicyPatterns) -> frozenset[str]:
+    return minio_actions_in(actions.patterns) if allows == actions.is_inverted else frozenset()
+
+
 def resources_of(content: Mapping[str, Any]) -> PolicyPatterns:
     """Returns a statement's resource patterns as they are written. Raises BadRequest."""
     if content.get("Resource") in (None, []) and "NotResource" not in content:
@@ -354,9 +366,13 @@ def resources_of(content: Mapping[str, Any]) -> PolicyPatterns:
 
 
 def identity_keys(actions: PolicyPatterns) -> ConditionKeys:
-    """Returns the keys that a statement outside a bucket policy may use. One for other services only may use any."""
+    """Returns the keys that a statement outside a bucket policy may use.
+
+    A statement whose actions all belong to other services, or to features that this store lacks, may use any.
+    """
     is_own = actions.is_inverted or any(
-        each.partition(":")[0] in OWN_SERVICES or _names_any(each, OF_IDENTITIES) for each in actions.patterns
+        (each.partition(":")[0] in OWN_SERVICES and each not in _UNSUPPORTED) or _names_any(each, OF_IDENTITIES)
+        for each in actions.patterns
     )
     return _OF_IDENTITIES if is_own else _ANY_KEYS
 

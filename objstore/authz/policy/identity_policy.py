@@ -29,15 +29,21 @@ _EVERYTHING = PolicyPatterns(("*",), is_inverted=False)
 
 
 def read_identity_policy(
-    text: str, owner: str, providers: Collection[str] | None = None, classes: Collection[str] = ()
+    text: str,
+    owner: str,
+    providers: Collection[str] | None = None,
+    classes: Collection[str] = (),
+    *,
+    is_for_minio: bool = False,
 ) -> AccessPolicy:
     """Parses and validates a new policy of the account `owner`. Raises BadRequest with an explanation.
 
     providers: The lower-case names of the OpenID Connect providers that can exist, or None if they are unknown.
     classes: The storage classes that the operator has defined.
+    is_for_minio: As in PolicyScope.
     """
     policy = _parsed(text, owner, _identity_statement)
-    check_effective(policy, PolicyScope(OF_IDENTITIES, owner=owner, providers=providers, classes=classes))
+    check_effective(policy, PolicyScope(OF_IDENTITIES, "", owner, providers, classes, is_for_minio))
     return policy
 
 
@@ -114,7 +120,9 @@ def _statement(
     actions = document.actions_of(content)
     conditions = document.conditions_of(content, document.identity_keys(actions))
     name = sid if isinstance(sid, str) and sid else f"statement {number}"
-    return PolicyStatement(name, effect == "Allow", principals, False, actions, resources, conditions)
+    allows = effect == "Allow"
+    withheld = document.withheld_by(allows, actions)
+    return PolicyStatement(name, allows, principals, False, actions, resources, conditions, withheld=withheld)
 
 
 def _resource(arn: str, keys: ConditionKeys) -> str:

@@ -12,6 +12,7 @@ from itertools import pairwise
 from typing import Any
 
 from objstore.authz.policy.actions import BUCKET_ACTIONS
+from objstore.authz.policy.minio_actions import MINIO_ACTIONS
 
 PolicyJson = dict[str, Any]
 _ALL_KEYS = re.compile(r"(arn:aws:s3:::[^/]+)/\*")
@@ -26,6 +27,7 @@ _ALSO_COVERED = {
     "s3:ListBucket": "s3:ListBucketVersions",
 }
 """On MinIO, an action also decides the requests for which AWS has a second one."""
+_OF_BUCKETS = BUCKET_ACTIONS | {name for name, action in MINIO_ACTIONS.items() if action in BUCKET_ACTIONS}
 _LISTS = ("Action", "NotAction", "Resource", "NotResource")
 
 
@@ -104,7 +106,7 @@ def effect_of(content: Mapping[str, Any]) -> list[PolicyJson]:
 
 def _with_buckets(statement: Mapping[str, Any]) -> PolicyJson:
     """Adds the bucket to a resource BUCKET/*, which on MinIO also covers actions such as s3:ListBucket."""
-    is_for_buckets = any(_covers(statement.get("Action"), action) for action in BUCKET_ACTIONS)
+    is_for_buckets = any(_covers(statement.get("Action"), action) for action in _OF_BUCKETS)
     result = dict(statement)
     for name in ("Resource", "NotResource") if is_for_buckets or "NotAction" in statement else ():
         if resources := _items(statement.get(name)):

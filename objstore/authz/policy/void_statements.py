@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from difflib import get_close_matches
 
 from objstore.authz.policy.actions import BUCKET_ACTIONS, CHANGES_ACCOUNT, OBJECT_ACTIONS
-from objstore.authz.policy.admin_actions import ADMIN_ACTIONS, ADMIN_SERVICE
+from objstore.authz.policy.admin_actions import ADMIN_ACTIONS, ADMIN_SERVICE, SERVED_ADMIN_ACTIONS
 from objstore.authz.policy.aws_actions import (
     ASSUME_ROLE,
     ASSUME_ROLE_WITH_WEB_IDENTITY,
@@ -28,6 +28,7 @@ from objstore.authz.policy.aws_actions import (
 from objstore.authz.policy.condition_keys import COPY_SOURCE, POSSIBLE_VALUES, SESSION_CLAIMS, applies_to, is_other_key
 from objstore.authz.policy.conditions import CONDITION_HEADERS, PolicyCondition
 from objstore.authz.policy.document import AccessPolicy, PolicyStatement
+from objstore.authz.policy.minio_actions import MINIO_ACTIONS, minio_actions_in
 from objstore.authz.policy.wildcards import matches, variables
 from objstore.core.errors import BadRequest
 
@@ -47,6 +48,8 @@ _SAMPLES = (
 """One action for each kind of resource."""
 _VARIABLE = re.compile(r"\$\{[^{}]*\}")
 _PROVIDER_MARK = ":oidc-provider/"
+_OF_MINIO = ("jwt:", "ldap:", "svc:")
+"""The prefixes of the condition keys that only MinIO has."""
 _NO_BUCKET = "arn:|s3://|https?://"
 """The beginnings of other ways to write a place, where `bucket/key` is expected."""
 _WRONG_FORMS: Mapping[str, tuple[str, str]] = {
@@ -66,6 +69,8 @@ class PolicyScope:
     owner: The account of an identity policy or a trust policy.
     providers: The lower-case names of the OpenID Connect providers that can exist, or None if they are unknown.
     classes: The storage classes that the operator has defined.
+    is_for_minio: Whether the policy was written for MinIO. A Deny may then have actions that match none of its
+        resources, as long as one does. An Allow must not depend on the absence of a key that only MinIO supplies.
     """
 
     actions: frozenset[str]
@@ -73,6 +78,7 @@ class PolicyScope:
     owner: str = ""
     providers: Collection[str] | None = None
     classes: Collection[str] = ()
+    is_for_minio: bool = False
 
 
 def check_effective(policy: AccessPolicy, scope: PolicyScope) -> None:
@@ -84,6 +90,11 @@ def check_effective(policy: AccessPolicy, scope: PolicyScope) -> None:
                 raise BadRequest(f"Policy has an invalid condition key: {key}. Write s3:{key}.")
             if not condition.wanted:
                 raise BadRequest(f"The condition on {key} has no values.")
+            if scope.is_for_minio and statement.allows and key.startswith(_OF_MINIO) and not condition.needs_value:
+                raise BadRequest(
+                    f"The condition in {statement.name[:64]} cannot be enforced: no request has the key {key} here, so "
+                    "it would always hold."
+                )
         cause = next(_causes(statement, scope), None)
         if cause is not None:
             part = "exception" if statement.allows else "Deny"
@@ -95,6 +106,8 @@ def _causes(statement: PolicyStatement, scope: PolicyScope) -> Iterator[str]:
     if statement.allows and not (actions.is_inverted or resources.is_inverted):
         return
     by_pattern = {pattern: _actions_named(pattern) for pattern in dict.fromkeys(actions.patterns)}
+    for pattern in by_pattern if statement.withheld else ():
+        by_pattern[pattern] |= {MINIO_ACTIONS[each] for each in minio_actions_in([pattern])}
     if statement.allows == actions.is_inverted:
         yield from _of_actions(statement, by_pattern, scope)
     named = frozenset[str]().union(*by_pattern.values())
@@ -104,14 +117,14 @@ def _causes(statement: PolicyStatement, scope: PolicyScope) -> Iterator[str]:
     if statement.allows:
         return
     if not governed:
+        yield from _of_admin_conditions(statement, scope)
         # A statement that is only for other services is accepted, so that one policy can serve AWS as well.
         if actions.is_inverted and (scope.actions is not OF_IDENTITIES or "*" in actions.patterns):
             yield "its NotAction leaves no action."
         return
     yield from _of_principals(statement, governed, scope)
-    yield from _of_pairs(
-        statement, governed, [frozenset(governed)] if actions.is_inverted else by_pattern.values(), scope
-    )
+    is_one_group = actions.is_inverted or scope.is_for_minio
+    yield from _of_pairs(statement, governed, [frozenset(governed)] if is_one_group else by_pattern.values(), scope)
     for condition in statement.conditions:
         yield from _of_condition(statement, condition, governed, scope)
 
@@ -271,6 +284,14 @@ def _of_condition(
             yield f"{condition.key} never matches {wanted[:64]!r}. Its value is {form}."
         if condition.key == "aws:principalarn" and ":assumed-role/" in str(wanted):
             yield f"a session has the ARN of its role, and not {str(wanted)[:128]}. Name the role instead."
+
+
+def _of_admin_conditions(statement: PolicyStatement, scope: PolicyScope) -> Iterator[str]:
+    """Checks the conditions of a Deny that concerns only the admin API, unless none of its routes exists here."""
+    patterns = () if statement.actions.is_inverted else statement.actions.patterns
+    served = sorted(each for each in SERVED_ADMIN_ACTIONS if any(matches(one, each.lower()) for one in patterns))
+    for condition in statement.conditions if served else ():
+        yield from _of_condition(statement, condition, served, scope)
 
 
 def _of_key(statement: PolicyStatement, key: str, governed: Sequence[str], scope: PolicyScope) -> Iterator[str]:

@@ -11,6 +11,7 @@ from objstore.authz.iam.directory import AWS_MANAGED, POLICY, IamDirectory, IamI
 from objstore.authz.policy.document import POLICY_BYTES_MAX
 from objstore.authz.policy.identity_policy import check_syntax, read_identity_policy
 from objstore.authz.policy.minio_policies import identity_policy, with_supplements, without_supplements
+from objstore.authz.policy.minio_syntax import in_aws_syntax
 from objstore.core.errors import BadRequest
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
@@ -30,13 +31,12 @@ def checked_policy(call: AdminCall, data: bytes, bytes_max: int) -> str:
     if len(data) > bytes_max:
         raise AdminRefused("XMinioMalformedIAMPolicy", f"The policy exceeds the limit of {bytes_max} bytes.")
     try:
-        text = data.decode().removeprefix("\ufeff")
+        text = in_aws_syntax(data.decode().removeprefix("\ufeff"))
         providers = {provider_name(each).lower() for each in call.settings.openid_issuers}
         check_syntax(text, call.caller.owner)
         content = json.loads(text)
-        read_identity_policy(
-            json.dumps(identity_policy(content)), call.caller.owner, providers, with_policy(call.environ)
-        )
+        effective, classes = json.dumps(identity_policy(content)), with_policy(call.environ)
+        read_identity_policy(effective, call.caller.owner, providers, classes, is_for_minio=True)
     except UnicodeDecodeError:
         raise AdminRefused("XMinioMalformedIAMPolicy", "The policy is not valid UTF-8.") from None
     except BadRequest as error:

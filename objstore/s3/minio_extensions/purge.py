@@ -12,6 +12,7 @@ from itertools import groupby
 from operator import itemgetter
 
 from objstore.authz.operation import GrantedBy, Permission
+from objstore.authz.policy.minio_actions import FORCE_DELETE, MINIO_ACTION
 from objstore.core.s3_signing import ALGORITHM
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing_rows import Row
@@ -56,6 +57,7 @@ def purge_key(call: S3Call) -> Response:
 def purge_bucket(call: S3Call) -> Response:
     """Deletes a bucket with its contents. The first attempt shows whether the client may delete the bucket at all."""
     _check_request(call)
+    amend(call.environ, {MINIO_ACTION: (FORCE_DELETE,)})
     try:
         return buckets.delete(call)
     except S3Error as error:
