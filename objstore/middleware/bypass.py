@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from objstore.core.errors import InvalidName
-from objstore.http.wsgi.environ import SOURCE, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.environ import DROPS_SLASH_OF_PATH, SOURCE, Environ, StartResponse, WSGIApp, client_path_of
 
 _READS = ("GET", "HEAD")
 _ALL = (*_READS, "PUT", "DELETE")
@@ -33,7 +33,7 @@ IDLE: Mapping[str, Mapping[str, frozenset[str]]] = {
     "signed.formpost": _for(_ALL),
     "limits.ratelimit": _for(_READS, SOURCE),
     "web.staticweb": _for(("PUT", "DELETE"), "HTTP_X_CONTAINER_META_WEB_ERROR"),
-    "objects.copy": _for(_ALL, "HTTP_X_COPY_FROM"),
+    "objects.copy": _for(_ALL, "HTTP_X_COPY_FROM", DROPS_SLASH_OF_PATH),
     "limits.container_quotas": _for((*_READS, "DELETE")),
     "limits.account_quotas": _for((*_READS, "DELETE")),
     "objects.slo.filter": _for(

@@ -16,7 +16,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from objstore.config.cluster import MinioSwitches
-from objstore.http.wsgi.environ import DROPS_LEADING_SLASH, MINIO_GRANTS
+from objstore.http.wsgi.environ import DROPS_LEADING_SLASH, MINIO_GRANTS, Environ
+from objstore.http.wsgi.leading_slash import ONLY_SLASHES, stored_name
+from objstore.s3.protocol.errors import invalid_argument
+from objstore.s3.protocol.target import S3Target
 
 MINIO_DEFAULTS = {
     "default_cors_origins": "*",
@@ -32,6 +35,15 @@ def switched_on(switches: MinioSwitches, has_minio_defaults: bool) -> dict[str, 
     """Returns the entries that the environ of every client's request gets."""
     values = {MINIO_GRANTS: switches.grants, DROPS_LEADING_SLASH: switches.drops_leading_slash}
     return {key: True for key, value in values.items() if (has_minio_defaults if value == "auto" else value)}
+
+
+def stored_target(environ: Environ, target: S3Target) -> S3Target:
+    """Returns the target that a client means. Raises S3Error, so that BUCKET// never stands for the bucket."""
+    if target.key is None or not target.key.startswith("/"):
+        return target
+    if not (key := stored_name(environ, target.key)):
+        raise invalid_argument("key", target.key, ONLY_SLASHES)
+    return target._replace(key=key)
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,6 +14,7 @@ from objstore.core.names import RESERVED
 from objstore.core.object_lock import ON
 from objstore.core.policy import CLASS_NAME
 from objstore.core.reference_limits import Scope, combined, limit_of
+from objstore.http.wsgi.leading_slash import WOULD_COLLIDE, would_collide
 from objstore.object_layer.replicas.headers import NATIVE_NAMES, REDIRECT
 from objstore.s3.call import S3Call
 from objstore.s3.protocol import storage_classes, tags
@@ -36,6 +37,8 @@ def admitted(
     """
     if version.headers.keys() - CONTENT_HEADERS - {REDIRECT} or version.native.keys() - NATIVE_NAMES:
         raise S3Error("InvalidRequest", "The version has a header that a replica cannot have.")
+    if would_collide(call.environ, version.key):
+        raise S3Error("InvalidRequest", WOULD_COLLIDE)
     if info.has_legacy_versions and not is_site:
         raise S3Error("InvalidBucketState", "Replicas would bypass the container's archive. Use versioning instead.")
     tags.of_header(version.tags.value)

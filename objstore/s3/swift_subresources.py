@@ -26,6 +26,7 @@ from objstore.http.wsgi.response import Response
 from objstore.s3.auth.authentication import payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.failures import failure_response
+from objstore.s3.minio_behaviour import stored_target
 from objstore.s3.operations.console import CONSOLE_OPERATIONS
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import S3Target
@@ -62,7 +63,8 @@ class SwiftSubresources:
         if PARAMETER not in query or path is None or not (path.account and path.container) or path.obj is not None:
             return self._app(environ, start_response)
         try:
-            response = self._execute(environ, path.account, S3Target(path.container, query.get("key") or None), query)
+            target = stored_target(environ, S3Target(path.container, query.get("key") or None))
+            response = self._execute(environ, path.account, target, query)
         except Exception as error:  # This is the request boundary, as in the filter.
             response = failure_response(environ, error)
         return response(environ, start_response)

@@ -21,6 +21,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.errors import status_of
+from objstore.http.wsgi.leading_slash import stored_name
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, page, plain
 from objstore.s3.actions import amend
@@ -56,7 +57,8 @@ class SwiftTags:
             return None
         environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
         s3_query = {"tagging": ""} | ({"versionId": query["version-id"]} if "version-id" in query else {})
-        target = S3Target(path.container, query[PARAMETER] or None)
+        key = query[PARAMETER]
+        target = S3Target(path.container, stored_name(environ, key) or key or None)
         s3_environ = {**environ, "REQUEST_METHOD": method}
         return S3Call(self._app, s3_environ, target, s3_query, None, None, self._settings, account=path.account)
 

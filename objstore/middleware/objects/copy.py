@@ -30,6 +30,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.hooks import COPY_OBSERVER, CopyObserver
+from objstore.http.wsgi.leading_slash import drop_in_swift_request
 from objstore.http.wsgi.query import only, parameter, without
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.request_notes import NotedItem, notes_of
@@ -125,6 +126,11 @@ class CopyFilter:
         self._size_max = limits.max_file_size
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if keys.DROPS_SLASH_OF_PATH in environ:
+            try:
+                drop_in_swift_request(environ)
+            except BadRequest as error:
+                return page(HTTPStatus.BAD_REQUEST, error.reason)(environ, start_response)
         method = environ["REQUEST_METHOD"]
         is_copy = method == "COPY" or (method == "PUT" and "HTTP_X_COPY_FROM" in environ)
         if not is_copy and method != "OPTIONS":

@@ -25,6 +25,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.leading_slash import WOULD_COLLIDE, would_collide
 from objstore.http.wsgi.response import Response, page
 
 _AUTH = "HTTP_X_CONTAINER_SYNC_AUTH"
@@ -96,6 +97,10 @@ class ContainerSyncFilter:
     def _admit(self, environ: Environ, path: ClientPath) -> Response | None:
         """Pre-authorizes a valid request from another cluster. Returns None to continue, or a 401 for a bad
         signature."""
+        if path.obj is not None and (_AUTH in environ or _KEY in environ):
+            if would_collide(environ, path.obj):
+                return page(HTTPStatus.BAD_REQUEST, WOULD_COLLIDE)
+            environ.pop(keys.DROPS_SLASH_OF_PATH, None)  # A copied symlink or manifest keeps its target.
         text = environ.get(_AUTH)
         if text is None:
             if path.obj is not None and self._has_key(environ, path):

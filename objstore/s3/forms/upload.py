@@ -29,6 +29,7 @@ from objstore.s3.forms.headers import describes_upload, headers_of
 from objstore.s3.forms.policy import PostPolicy, SizeRange
 from objstore.s3.forms.reader import UploadForm, invalid_field
 from objstore.s3.forms.signature import claim_of_form
+from objstore.s3.minio_behaviour import stored_target
 from objstore.s3.operations.cors import cors_headers
 from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
@@ -86,7 +87,7 @@ class FormUpload:
     def _store(self, sizes: SizeRange) -> Response:
         """Runs PutObject, and returns the response that the form requests. Raises S3Error."""
         fields = self._form.fields
-        target = target_of(wsgi_of(f"/{fields['key']}"), self._bucket)
+        target = stored_target(self._environ, target_of(wsgi_of(f"/{fields['key']}"), self._bucket))
         notes = notes_of(self._environ)
         notes.action, notes.key = "PostObject", target.key or ""
         self._environ.setdefault(keys.FINISH, [])  # The copy must share this list with the server.

@@ -25,6 +25,7 @@ from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.media_types import guess_media_type
 from objstore.s3.call import S3Call
 from objstore.s3.forms.headers import headers_of
+from objstore.s3.minio_behaviour import stored_target
 from objstore.s3.minio_extensions.staging import staged_body
 from objstore.s3.minio_extensions.steps import recorded, step
 from objstore.s3.operations import objects
@@ -182,7 +183,8 @@ class _Extraction:
         try:
             if name.partition("/")[0] == "..":
                 raise S3Error("InvalidArgument", "Its name leads out of the archive.")
-            key = target_of(f"/{self._prefix}/{path}" if self._prefix else f"/{path}", self._call.bucket).key or ""
+            target = target_of(f"/{self._prefix}/{path}" if self._prefix else f"/{path}", self._call.bucket)
+            key = stored_target(self._call.environ, target).key or ""
             entries: dict[str, Any] = {**self._attributes, **_headers_of(name, member)}
             entries |= {"CONTENT_LENGTH": str(member.size), "wsgi.input": body}
             with recorded(self._call, "PutObject", key, HTTPStatus.OK):

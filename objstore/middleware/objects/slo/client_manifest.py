@@ -58,7 +58,7 @@ class RequestedSegment:
     data: bytes | None = None
 
 
-def parse(body: bytes, own_name: str, most: int) -> list[RequestedSegment]:
+def parse(body: bytes, own_name: str, most: int, *, drops_leading_slash: bool = False) -> list[RequestedSegment]:
     """Parses a client's manifest. Raises NotAManifest, TooManySegments or BadEntries.
 
     own_name: /container/object of the manifest itself.
@@ -82,7 +82,7 @@ def parse(body: bytes, own_name: str, most: int) -> list[RequestedSegment]:
     problems: list[str] = []
     segments = []
     for index, entry in enumerate(entries):
-        found = _segment(entry, own_name)
+        found = _segment(entry, own_name, drops_leading_slash)
         if isinstance(found, str):
             problems.append(f"Index {index}: {found}")
         else:
@@ -113,7 +113,7 @@ def _has_more_values(text: str, most: int) -> bool:
     return sum(map(outside_strings.count, "[{,")) > most
 
 
-def _segment(entry: Any, own_name: str) -> RequestedSegment | str:
+def _segment(entry: Any, own_name: str, drops_leading_slash: bool) -> RequestedSegment | str:
     """Returns the segment for an entry, or a message that states why the entry is invalid."""
     if not isinstance(entry, dict):
         return "not a JSON object"
@@ -122,7 +122,7 @@ def _segment(entry: Any, own_name: str) -> RequestedSegment | str:
     unknown = sorted(entry.keys() - _WITH_PATH)
     if unknown:
         return f"extraneous keys {', '.join(map(repr, unknown))}"
-    name = _name(entry.get("path"))
+    name = _name(entry.get("path"), drops_leading_slash)
     if not name:
         return "expected path to be a string of the form container/object"
     if name == own_name:
@@ -150,13 +150,14 @@ def _inline(entry: dict[str, Any]) -> RequestedSegment | str:
     return RequestedSegment(data=data) if data else "data must be at least one byte of base64"
 
 
-def _name(path: Any) -> str:
+def _name(path: Any, drops_leading_slash: bool) -> str:
     """Normalizes a path to /container/object. Returns '' if it is invalid."""
     if not isinstance(path, str) or len(path) > _PATH_CHARACTERS_MAX:
         return ""
-    name = "/" + path.lstrip("/")
-    container, slash, obj = name[1:].partition("/")
-    if not (container and slash and obj) or RESERVED in name:
+    container, _, obj = path.lstrip("/").partition("/")
+    obj = obj.lstrip("/") if drops_leading_slash else obj
+    name = f"/{container}/{obj}"
+    if not (container and obj) or RESERVED in name:
         return ""
     try:
         name.encode()

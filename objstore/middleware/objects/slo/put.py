@@ -23,7 +23,7 @@ from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.http.status import HTTPStatus, is_success, reason, status_line
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ, KnownSegment, StartResponse, WSGIApp
+from objstore.http.wsgi.environ import DROPS_LEADING_SLASH, Environ, KnownSegment, StartResponse, WSGIApp
 from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.heartbeat import HeartbeatBody
 from objstore.http.wsgi.request import Request
@@ -93,7 +93,8 @@ class SloPut:
             return (stored.body,)
         try:
             body = self._manifest_body(request)
-            requested = parse(body, own_name, self._settings.max_manifest_segments)
+            most, drops = self._settings.max_manifest_segments, DROPS_LEADING_SLASH in environ
+            requested = parse(body, own_name, most, drops_leading_slash=drops)
         except (BodyTooLarge, TooManySegments) as error:
             return page(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, str(error))(environ, start_response)
         except NotAManifest as error:

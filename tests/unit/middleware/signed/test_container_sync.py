@@ -170,3 +170,11 @@ def test_the_path_is_signed_as_it_stands_in_the_request_line(realms):
     name = "/v1/a/c/o \xc3\xa9%41"
     assert go(realms, path=name, headers=auth(path="/v1/a/c/o%20%C3%A9%2541")).status == 200
     assert go(realms, path=name, headers=auth(path=name)).status == 401
+
+
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+def test_a_name_that_would_lose_its_leading_slash_is_refused(realms, method):
+    app, path = ContainerSyncFilter(RecordingApp(), ContainerSyncFilterSettings(), lambda: realms), "/v1/a/c//o"
+    headers = auth(method=method, path=path)
+    assert send(app, method, path, headers=headers, **{INFO: INFOS}).status == 200
+    assert send(app, method, path, headers=headers, **{INFO: INFOS, keys.DROPS_LEADING_SLASH: True}).status == 400
