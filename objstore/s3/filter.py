@@ -28,6 +28,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.form_data import is_form
 from objstore.http.wsgi.free_space import lacks_space
+from objstore.http.wsgi.leading_slash import drop_in_header, dropping_slashes
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.throttle import THROTTLE
@@ -46,8 +47,9 @@ from objstore.s3.forms.upload import FormUpload
 from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
 from objstore.s3.minio_admin.endpoint import MINIO_PREFIX, admin_response, is_admin_request
-from objstore.s3.minio_behaviour import switched_on
+from objstore.s3.minio_behaviour import stored_target, switched_on
 from objstore.s3.operations import sts
+from objstore.s3.operations.copying import SOURCE_HEADER
 from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers
 from objstore.s3.protocol.cors_rules import default_headers
 from objstore.s3.protocol.errors import S3Error
@@ -77,7 +79,9 @@ class S3:
             **switched_on(minio or MinioSwitches(), settings.minio_defaults),
         }
         self._app = app
-        self._swift_app = SwiftSharing(SwiftTags(SwiftSubresources(app, settings), settings))
+        self._swift_app: WSGIApp = SwiftSharing(SwiftTags(SwiftSubresources(app, settings), settings))
+        if keys.DROPS_LEADING_SLASH in self._entries:
+            self._swift_app = dropping_slashes(self._swift_app)
         self._settings = settings
         self._clock = clock or SystemClock()
         self._iam = IamFront(app, settings, self._clock)
@@ -196,7 +200,7 @@ class S3:
                 origin = environ.get("HTTP_ORIGIN", "")
                 response.headers |= default_headers(self._settings.default_cors_origins, origin, "POST")
                 return response
-        target = environ[TARGET] = target_of(environ["PATH_INFO"], bucket)
+        target = environ[TARGET] = stored_target(environ, target_of(environ["PATH_INFO"], bucket))
         if (snapshot := parse_alias(target.bucket or "")) is not None:
             target = environ[TARGET] = target._replace(bucket=snapshot[0])
         notes = notes_of(environ)
@@ -223,6 +227,8 @@ class S3:
             else:
                 check_unsigned(environ)
             cohorts.next_stage()
+            if SOURCE_HEADER in environ:
+                drop_in_header(environ, SOURCE_HEADER)
             operation = checked_operation(environ, target, query)
             if snapshot is not None:
                 operation = partial(read_snapshot, operation, snapshot[1])
@@ -297,6 +303,8 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
         return lambda app: SwiftTags(SwiftSubresources(app, settings), settings)
     swift_dir = swift_dir_of(global_conf)
     minio = load_cluster(swift_dir).minio if (swift_dir / FILE_NAME).exists() else MinioSwitches()
+    if keys.DROPS_LEADING_SLASH in switched_on(minio, settings.minio_defaults):
+        capabilities.register("drop_leading_slash")
     capabilities.register(
         "s3api",
         max_bucket_listing=settings.max_bucket_listing,

@@ -15,6 +15,7 @@ from objstore.core.names import wsgi_of
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import CONDITION, DELETE_MARKER
+from objstore.http.wsgi.leading_slash import stored_name
 from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.throttle import THROTTLE
@@ -22,11 +23,12 @@ from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3 import conditions
 from objstore.s3.call import VERSION_ID, S3Call, query_of_version
 from objstore.s3.heartbeat import with_heartbeat
+from objstore.s3.minio_behaviour import stored_target
 from objstore.s3.operations.versions import written_at
 from objstore.s3.protocol import checksums, control_characters, etags
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
-from objstore.s3.protocol.target import KEY_BYTES_MAX
+from objstore.s3.protocol.target import KEY_BYTES_MAX, S3Target
 from objstore.s3.protocol.times import modified
 
 _SIZE_DIGITS_MAX = 19
@@ -196,6 +198,7 @@ def delete_many(call: S3Call) -> Response:
     if not 1 <= len(named) <= most:
         raise S3Error("MalformedXML", f"The request must list 1 to {most} objects, not {len(named)}.")
     targets = [_parse_target(each, has_controls=readable is not body) for each in named]
+    targets = [replace(each, key=stored_name(environ, each.key) or each.key) for each in targets]
     account = call.account  # A missing bucket fails the whole request.
     is_quiet = (text_in(request, "Quiet") or "").lower() == "true"
     delete = partial(_delete_targets, call, account, targets, is_quiet=is_quiet)
@@ -259,6 +262,7 @@ def _outcome(call: S3Call, target: DeleteTarget) -> DeletedObject | S3Error:
     try:
         if len(target.key.encode()) > KEY_BYTES_MAX:
             raise S3Error("KeyTooLongError")
+        stored_target(call.environ, S3Target(call.bucket, target.key))  # Refuses a key of which nothing remains.
         return remove(call, target)
     except S3Error as error:
         return error
