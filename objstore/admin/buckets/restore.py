@@ -19,6 +19,7 @@ from objstore.client.transfer.merge_join import merge_join
 from objstore.client.transfer.object_info import fetch_segments, head_object
 from objstore.client.transfer.server_copy import ServerCopier, is_multipart_object
 from objstore.client.transfer.workers import JobResult, JobStatus
+from objstore.copying.names import check_name_is_kept
 from objstore.core.undo import ALL, CHANGES, IF_LATEST, MADE_PRIVATE, NOW, RESTORE, SHOWN_AT, SNAPSHOT
 from objstore.http.status import HTTPStatus
 
@@ -91,6 +92,7 @@ def _is_copy(account: Account, step: RestoreStep, where: RemoteLocation, to: Rem
 
 def execute(account: Account, bucket: str, step: RestoreStep) -> JobResult:
     """Executes a step within its bucket. The `why` of a step that is done can be PRIVATE."""
+    check_name_is_kept(account, step.name)
     path, condition, why = f"/{bucket}/{step.name}", {IF_LATEST: step.expected}, ""
     try:
         if step.action == DELETE:
@@ -108,6 +110,8 @@ def execute(account: Account, bucket: str, step: RestoreStep) -> JobResult:
 def execute_copy(s3: S3Client, copier: ServerCopier, bucket: str, to: RemoteLocation, step: RestoreStep) -> JobResult:
     """Executes a step of steps_into()."""
     source, copy = RemoteLocation(bucket, step.name), to.child(step.name)
+    for name in (source.name, copy.name):
+        check_name_is_kept(s3.account, name)
     there = head_object(s3.account, copy)
     if (there.etag if there is not None else "") != step.expected:
         return JobResult(JobStatus.LEFT_OUT, step.name, why=CHANGED)

@@ -24,6 +24,7 @@ from objstore.client.exchange import BytesBody, ReplayableBody, StreamingRespons
 from objstore.client.transfer.workers import Workers
 from objstore.copying.bodies import RelayedBody
 from objstore.copying.errors import NotCopyable
+from objstore.copying.names import check_name_is_kept
 from objstore.copying.swift.versions import VERSION_ID, VERSIONING, put_marker, remove_version, versions_of
 from objstore.copying.version import CONTENT_HEADERS, MARKER, ListedObject
 from objstore.core.constraints import check_metadata, check_name
@@ -155,6 +156,7 @@ class SwiftContainerPair:
         return any(versions_of(self._destination, self.name, key, is_versioned=False))
 
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
+        check_name_is_kept(self._destination, version.key)
         path = f"/{self.name}/{version.key}"
         headers = {ORIGINAL_TIME: write.time.normal} if self._keeps_times else {}
         if self._is_dry:
@@ -210,6 +212,8 @@ class SwiftContainerPair:
     def _checked(self, version: ListedObject, found: Mapping[str, str]) -> dict[str, str]:
         """Returns a version's attributes. Raises NotCopyable if the destination's limits do not allow the copy."""
         attributes, limits = _attributes(found), self._limits
+        for name in ("x-symlink-target", "x-object-manifest"):
+            check_name_is_kept(self._destination, unquote(found.get(name, "")).removeprefix("/").partition("/")[2])
         try:
             check_name(version.key, "Object", limits.max_object_name_length)
             check_metadata([(wsgi_of(name), wsgi_of(value)) for name, value in attributes.items()], "object", limits)

@@ -17,6 +17,7 @@ from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.copying.bodies import digested, md5_of, opened, stored_md5s
 from objstore.copying.errors import DAMAGED, NotCopyable
+from objstore.copying.names import check_name_is_kept
 from objstore.copying.ordered import OrderedWrite
 from objstore.copying.records import CopyRecord
 from objstore.copying.s3.attributes import LOCKS
@@ -61,6 +62,7 @@ class SwiftStore:
         return listing_of(self._account, self._container, prefix, after, is_versioned=self._is_versioned)
 
     def versions(self, key: str) -> Iterator[ListedObject]:
+        check_name_is_kept(self._account, key)  # All work on a key begins here.
         if self._is_versioned:
             return versions_of(self._account, self._container, key, is_versioned=True)
         # Swift's listings may be outdated, so the object itself is read.

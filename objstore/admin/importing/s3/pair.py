@@ -16,6 +16,7 @@ from objstore.client.errors import ClientError
 from objstore.client.s3 import S3Client, S3Refused
 from objstore.client.transfer.workers import Workers
 from objstore.copying.errors import NotCopyable, is_transient
+from objstore.copying.names import check_name_is_kept
 from objstore.copying.s3.acls import grant_headers
 from objstore.copying.s3.attributes import (
     ACL,
@@ -117,6 +118,7 @@ class S3BucketPair:
         return any(versions_of(self._destination, self.name, key, is_versioned=False))
 
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
+        check_name_is_kept(self._destination.account, version.key)
         conditions = {ORIGINAL_TIME: write.time.normal} if self._keeps_times else {}
         if version.is_marker:
             write.announce(ObjectContent(MARKER))
