@@ -17,8 +17,11 @@ from tests.clients import material, s3
 from tests.clients.drivers import ADMIN, ClientFailed, Command
 from tests.clients.machine import MC
 from tests.clients.tools import from_conda_forge
+from tests.s3.client import Client
 from tests.s3.minio import running_minio
+from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, objstore, until
+from tests.support.importing import ok, put_parts
 from tests.support.minio_start import MINIO
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
@@ -128,3 +131,36 @@ def test_a_killed_restore_is_resumed_after_aws_has_failed_to_remove_the_bucket(c
     assert json.loads(run("bucket", "show", "papers", "--json"))["trash"] == 7
     mc("rb", "--force", "store/papers")
     assert "papers" not in run("ls")
+
+
+@pytest.mark.parametrize("options", [(), ("--policy", "cold", "--encryption")], ids=["plain", "encrypted"])
+def test_a_restore_keeps_the_checksums(cluster, run, options):
+    client, bucket = Client(cluster.address, Signer(ADMIN, cluster.key(ADMIN))), f"sums-{len(options)}"
+    run("bucket", "create", bucket, "--versioning", *options)
+    ok(client.put(f"/{bucket}/default", b"body"))
+    ok(client.put(f"/{bucket}/empty", b"", {"x-amz-checksum-algorithm": "CRC32"}))
+    ok(client.put(f"/{bucket}/sha256", b"body", {"x-amz-checksum-algorithm": "SHA256"}))
+    put_parts(client, f"/{bucket}/parts", [os.urandom(5 << 20), b"end"])
+    for algorithm, kind, last in (
+        ("SHA1", "COMPOSITE", b"end"),
+        ("CRC32", "COMPOSITE", b""),
+        ("CRC32C", "FULL_OBJECT", b"e"),
+    ):
+        headers = {"x-amz-checksum-algorithm": algorithm, "x-amz-checksum-type": kind}
+        put_parts(client, f"/{bucket}/parts-{algorithm}", [os.urandom(5 << 20), last], headers)
+
+    def checksums(name):
+        heads = {
+            key: client.head(f"/{name}/{key}", {"x-amz-checksum-mode": "ENABLED"}) for key in client.keys(f"/{name}")
+        }
+        return {
+            key: sorted(each for each in head.headers.items() if "checksum" in each[0]) for key, head in heads.items()
+        }
+
+    wanted, at = checksums(bucket), f"{time.time():.5f}"
+    assert [len(each) for each in wanted.values()] == [2] * 7
+    for key in wanted:
+        ok(client.put(f"/{bucket}/{key}", b"later"))
+    run("restore", bucket, "--to", at, "--into", f"{bucket}-copy", "-y")
+    run("restore", bucket, "--to", at, "-y")
+    assert checksums(f"{bucket}-copy") == checksums(bucket) == wanted

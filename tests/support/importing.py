@@ -116,8 +116,11 @@ def put_parts(client, target, parts, headers=None):
     upload = quoted(ok(client.ask("POST", f"{target}?uploads", headers=headers)).xml.findtext("UploadId"))
     listed = ""
     for number, part in parts.items() if isinstance(parts, dict) else enumerate(parts, 1):
-        etag = ok(client.put(f"{target}?partNumber={number}&uploadId={upload}", part)).headers["etag"]
-        listed += f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
+        stored = ok(client.put(f"{target}?partNumber={number}&uploadId={upload}", part)).headers
+        listed += f"<Part><PartNumber>{number}</PartNumber><ETag>{stored['etag']}</ETag>"
+        if algorithm := (headers or {}).get("x-amz-checksum-algorithm"):
+            listed += f"<Checksum{algorithm}>{stored[f'x-amz-checksum-{algorithm.lower()}']}</Checksum{algorithm}>"
+        listed += "</Part>"
     body = f"<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>".encode()
     return ok(client.ask("POST", f"{target}?uploadId={upload}", body))
 

@@ -21,7 +21,7 @@ from objstore.config.settings import Settings, reads
 from objstore.core.activity.record import COPY_SOURCE_ACTION
 from objstore.core.constraints import check_metadata
 from objstore.core.errors import BadRequest, InvalidName
-from objstore.core.http.headers import RESPONSE_HEADERS, environ_key, header_name, is_true, title
+from objstore.core.http.headers import BODY_CHECKSUM, RESPONSE_HEADERS, environ_key, header_name, is_true, title
 from objstore.core.limits import Limits
 from objstore.core.names import RESERVED, ClientPath, client_path, quoted, text_of, wsgi_of
 from objstore.core.object_lock import LOCK
@@ -234,6 +234,8 @@ class CopyFilter:
             put.update({environ_key(name): headers[name] for name in _LIMITS if name in headers})
         if _is_plain(source):
             put["HTTP_ETAG"] = headers["etag"]  # Verify that the stored bytes are those that were read.
+            if BODY_CHECKSUM in headers and keys.IS_S3 not in environ:  # CopyObject may choose another algorithm.
+                put[environ_key(BODY_CHECKSUM)] = headers[BODY_CHECKSUM]
         return put
 
 
