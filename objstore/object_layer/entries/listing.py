@@ -69,9 +69,12 @@ def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         raise BadRequest("version_marker needs a marker")
     heads = _heads(bound, request.path, marker) if version_marker else []
     null = next((each for each in heads if each.is_null), None)
-    at = Timestamp.parse(null.position) if at is None and null is not None else at
+    is_whole_key = version_marker == NULL and not request.is_s3 and not _is_listed_as_null(null, heads)
+    at = Timestamp.parse(null.position) if at is None and null is not None and not is_whole_key else at
     count = min(int(limit[:20]), store.page_rows) if limit.isascii() and limit.isdigit() else store.page_rows
     query = _query(given, at if version_marker else None, is_within_key=bool(version_marker))
+    if is_whole_key and reverse and not _folder_of(given, marker):
+        query["marker"] = after_entries(marker)
     if not limit or (limit.isascii() and limit.isdigit() and int(limit[:20]) <= store.page_rows):
         query["limit"] = str(min(count + _SPARE_ROWS, store.page_rows))
     response = store.execute(request.listing(query, of_entries=True))
@@ -94,6 +97,11 @@ def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     is_selected = marker.startswith(given.get("prefix", "")) and not _folder_of(given, marker)
     shown = page.rows(rows, marker if version_marker and is_selected else "")
     return request.respond_with_rows(response, shown[:count])
+
+
+def _is_listed_as_null(null: ListedEntry | None, heads: list[ListedEntry]) -> bool:
+    """Returns whether the Swift API shows a key's null entry with that id. Otherwise that marker skips no version."""
+    return null is not None and null.is_shown and null.rank == max(each.rank for each in heads)
 
 
 def _query(given: Mapping[str, str], at: Timestamp | None, *, is_within_key: bool) -> dict[str, str]:

@@ -1,4 +1,7 @@
-"""Restores a version by adding it again as the latest entry (../restores.py)."""
+"""Restores a version by adding it again as the latest entry (../restores.py).
+
+The Swift API's plain PUT ?version-id adds nothing if the version is the latest entry already, as in Swift's format.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,10 @@ from http import HTTPStatus
 from objstore.consistency.conflicts import (
     REREADS,
 )
+from objstore.core.bucket_replication.rules import REPLICATION
+from objstore.core.entries import HIDDEN, SHOWN_HIDDEN
 from objstore.core.names import ClientPath
+from objstore.core.object_lock import LOCK
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import IF_LATEST, MADE_PRIVATE
 from objstore.core.uploads import UPLOAD_ID
@@ -48,6 +54,8 @@ def with_latest_condition(key: KeyEntries, request: ObjectRequest) -> None:
 def add_again(key: KeyEntries, request: ObjectRequest) -> SubResponse:
     """Executes a PUT that names a version."""
     source = authorized_source(request, key.name_of)
+    if _may_keep_id(request) and (response := _made_current(key, request, source)) is not None:
+        return response
     check_quotas(request)
     with_latest_condition(key, request)
     request.check_condition()
@@ -56,6 +64,30 @@ def add_again(key: KeyEntries, request: ObjectRequest) -> SubResponse:
         raise no_version()
     add = partial(_add, key, request, name, source, request.restore_terms)
     return with_parts(key.store, request, found.headers, add)
+
+
+def _may_keep_id(request: ObjectRequest) -> bool:
+    """Returns whether a restore asks for nothing that only the write of a new version can do."""
+    is_plain = not (request.adds_again or request.sets_expiry or request.is_s3 or request.header(LOCK))
+    return is_plain and request.restore_terms is not None
+
+
+def _made_current(key: KeyEntries, request: ObjectRequest, at: Timestamp) -> SubResponse | None:
+    """Makes the latest entry current if it is hidden. Returns None if the version must be added again instead."""
+    name, found = key.name_of(at), key.stored(at)
+    content_type = found.headers.get("content-type", "")
+    if not found.is_there or is_deleted(content_type) or "x-delete-at" in found.headers:
+        return None
+    request.check_condition()
+    # Replication and snapshots do not record that an entry is shown again, but they do record a new one.
+    is_recorded = REPLICATION in request.info.sysmeta or request.info.has_snapshots
+    if SHOWN_HIDDEN in found.headers and not is_recorded and key.latest_id() == at.normal:
+        key.store.touch(name, found, renews_row=True, more={HIDDEN: "", "content-type": content_type})
+    if key.current_id() != at.normal:
+        return None
+    headers = {"last-modified": at.http_date, CHANGED: found.changed.internal, VERSION_ID: at.normal}
+    headers |= {"content-type": HTML, "etag": found.headers.get("etag", "").strip('"')}
+    return request.respond(Response(HTTPStatus.CREATED, headers))
 
 
 def _add(
