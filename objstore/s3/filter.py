@@ -15,7 +15,8 @@ from functools import lru_cache, partial
 from typing import Any
 
 from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys, is_signed
-from objstore.config.boot import settings_for
+from objstore.config.boot import settings_for, swift_dir_of
+from objstore.config.cluster import FILE_NAME, MinioSwitches, load_cluster
 from objstore.config.settings import reads
 from objstore.core.errors import Damaged, RetryNeeded
 from objstore.core.http.headers import NO_ROUTE, lowered, title
@@ -27,6 +28,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.form_data import is_form
 from objstore.http.wsgi.free_space import lacks_space
+from objstore.http.wsgi.leading_slash import drop_in_header, dropping_slashes
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.throttle import THROTTLE
@@ -45,7 +47,9 @@ from objstore.s3.forms.upload import FormUpload
 from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
 from objstore.s3.minio_admin.endpoint import MINIO_PREFIX, admin_response, is_admin_request
+from objstore.s3.minio_behaviour import stored_target, switched_on
 from objstore.s3.operations import sts
+from objstore.s3.operations.copying import SOURCE_HEADER
 from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers, with_credentials
 from objstore.s3.protocol.cors_rules import default_headers
 from objstore.s3.protocol.errors import S3Error
@@ -68,9 +72,17 @@ _NO_ROUTE = title(NO_ROUTE)
 
 
 class S3:
-    def __init__(self, app: WSGIApp, settings: S3Settings, clock: Clock | None = None) -> None:
+    def __init__(
+        self, app: WSGIApp, settings: S3Settings, clock: Clock | None = None, minio: MinioSwitches | None = None
+    ) -> None:
+        self._entries = {
+            keys.REGION: settings.location,
+            **switched_on(minio or MinioSwitches(), settings.minio_defaults),
+        }
         self._app = app
-        self._swift_app = SwiftSharing(SwiftTags(SwiftSubresources(app, settings), settings))
+        self._swift_app: WSGIApp = SwiftSharing(SwiftTags(SwiftSubresources(app, settings), settings))
+        if keys.DROPS_LEADING_SLASH in self._entries:
+            self._swift_app = dropping_slashes(self._swift_app)
         self._settings = settings
         self._clock = clock or SystemClock()
         self._iam = IamFront(app, settings, self._clock)
@@ -86,7 +98,7 @@ class S3:
         self._authentication = Authentication(CombinedAccessKeys(sources), self._settings)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        environ[keys.REGION] = self._settings.location
+        environ.update(self._entries)
         bucket, is_website = self._route_of_host(environ.get("HTTP_HOST", ""))
         if is_website:
             return self._serve(environ, start_response, bucket, is_website=True)
@@ -194,7 +206,7 @@ class S3:
                     cors, environ, self._settings, has_signature=sts.is_sts_request(environ)
                 )
                 return response
-        target = environ[TARGET] = target_of(environ["PATH_INFO"], bucket)
+        target = environ[TARGET] = stored_target(environ, target_of(environ["PATH_INFO"], bucket))
         if (snapshot := parse_alias(target.bucket or "")) is not None:
             target = environ[TARGET] = target._replace(bucket=snapshot[0])
         notes = notes_of(environ)
@@ -222,6 +234,8 @@ class S3:
                 check_unsigned(environ)
             settle_headers(environ)
             cohorts.next_stage()
+            if SOURCE_HEADER in environ:
+                drop_in_header(environ, SOURCE_HEADER)
             operation = checked_operation(environ, target, query)
             if snapshot is not None:
                 operation = partial(read_snapshot, operation, snapshot[1])
@@ -298,6 +312,10 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     settings = settings_for(S3Settings, global_conf, local_conf)
     if not settings.enabled:
         return lambda app: SwiftTags(SwiftSubresources(app, settings), settings)
+    swift_dir = swift_dir_of(global_conf)
+    minio = load_cluster(swift_dir).minio if (swift_dir / FILE_NAME).exists() else MinioSwitches()
+    if keys.DROPS_LEADING_SLASH in switched_on(minio, settings.minio_defaults):
+        capabilities.register("drop_leading_slash")
     capabilities.register(
         "s3api",
         max_bucket_listing=settings.max_bucket_listing,
@@ -311,7 +329,7 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
         **({"aws_bucket_defaults": True} if settings.aws_bucket_defaults else {}),
         **({} if settings.website_domain else {"websites": False}),
     )
-    return lambda app: S3(app, settings)
+    return lambda app: S3(app, settings, minio=minio)
 
 
 def _has_owner(environ: Environ, bucket: str) -> bool:
