@@ -7,10 +7,10 @@ here.
 from __future__ import annotations
 
 import ipaddress
-import os
 from dataclasses import dataclass
 
 from objstore.config.priority import PrioritySettings
+from objstore.config.processors import usable_cores
 from objstore.config.settings import SettingType, boolean, choice, decimal, number, setting, text
 from objstore.config.statsd import StatsdSettings
 
@@ -44,7 +44,7 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 def _worker_count(text: str) -> int:
     if text.lower() == "auto":
-        return os.cpu_count() or 1
+        return usable_cores()
     count = int(text)
     if count < 0:
         raise ValueError("")
@@ -78,7 +78,11 @@ class ServerSettings(PrioritySettings, StatsdSettings):
         "The port to listen on. 0 selects the default: 8080 proxy, 8090 console, 6200 object, 6201 container, 6202 "
         "account.",
     )
-    workers: int = setting("auto", workers, "The number of worker processes. auto starts one per CPU core.")
+    workers: int = setting(
+        "auto",
+        workers,
+        "The number of worker processes. auto starts one for each core that the affinity mask and the CPU quota allow.",
+    )
     combine_servers: bool = setting(
         "no",
         boolean,

@@ -118,7 +118,7 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
         "--workers",
         default=_DEFAULT.proxy_workers,
         metavar="N",
-        help="number of proxy processes, or auto for one per core (default: 2, or 1 with up to two cores)",
+        help="number of proxy processes, or auto for one per usable core (default: 2, or 1 with up to two cores)",
     )
     plan.add_argument(
         "--node-port",

@@ -26,6 +26,7 @@ from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, new_key
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, read_ini
+from objstore.config.processors import usable_cores
 from objstore.config.server import ServerSettings
 from objstore.consistency.fault_tolerance import database_replicas_for
 from objstore.core.policy import PACKED_ENGINE, ErasureScheme
@@ -39,7 +40,7 @@ from objstore.runtime.net.listen import format_address, is_free, listen
 from objstore.runtime.random_keys import random_key
 
 STORAGE_IP = "127.0.0.1"
-PROXY_WORKERS = "2" if len(os.sched_getaffinity(0)) > 2 else "1"
+PROXY_WORKERS = "2" if usable_cores() > 2 else "1"
 """The default number of proxy workers. On two cores, a second one would compete with the storage servers, and halve the
 size of write batches."""
 _PORT_STEP = 10
