@@ -3,8 +3,8 @@
 Each command has a function main(argv, *, stdout, stderr, environ) that returns the exit code. The subcommands of
 `objstore` instead provide add_arguments() and run(), which cli/main.py calls for the rows of cli/commands.py.
 
-Python imports this package before any command, so it checks the SQLite version and reports an old one in a single line.
-Otherwise the database modules would fail with a traceback on the constants that an old version lacks.
+Python imports this package before any command, so it checks the operating system and the SQLite version, and reports an
+unsuitable one in a single line. Otherwise other modules would fail with a traceback on the names that these lack.
 """
 
 from __future__ import annotations
@@ -14,6 +14,13 @@ import sys
 _SQLITE_MIN = (3, 34, 0)
 """The version shipped with RHEL 9 and Debian 11. Ubuntu 22.04 also meets it."""
 _EX_CONFIG = 78
+
+
+def _require_linux() -> None:
+    if sys.platform != "linux":
+        advice = "on this system, run the container image (see doc/operations/containers.md)"
+        print(f"objstore: Linux is needed; {advice}", file=sys.stderr)
+        sys.exit(_EX_CONFIG)
 
 
 def _require_sqlite() -> None:
@@ -29,4 +36,5 @@ def _require_sqlite() -> None:
     sys.exit(_EX_CONFIG)
 
 
+_require_linux()
 _require_sqlite()

@@ -24,6 +24,8 @@ class Checkout:
             (root / "requirements" / f"{name}.txt").write_text(f"# {name}\n")
         self.tools = root / "tools"
         self.tools.mkdir()
+        for name in ("python", *(f"python3.{minor}" for minor in range(11, 16))):
+            self.script(self.tools / name, "exit 127")  # This hides the machine's own.
 
     def script(self, path, text):
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -90,6 +92,29 @@ def test_an_unoptimized_python_gives_way_to_a_complete_one_of_the_system(checkou
     checkout.script(checkout.root / "no-venv", "exit 1")
     checkout.run("status")
     assert (checkout.root / "creator").read_text() == f"{checkout.root / creator}\n"
+
+
+@pytest.mark.parametrize("python3", ["exit 127", "case $2 in *ensurepip*) exit 1;; esac"], ids=["old", "no venv"])
+@pytest.mark.parametrize("name", ["python3.11", "python3.12", "python3.15"])
+def test_a_suitable_python_is_found_under_its_own_name(checkout, python3, name):
+    checkout.python3(python3)
+    checkout.script(checkout.tools / name, f'case $2 in venv) echo "$0" > {checkout.root}/creator; exit 1;; esac')
+    checkout.run("status")
+    assert (checkout.root / "creator").read_text() == f"{checkout.tools / name}\n"
+
+
+def test_the_advice_names_the_package_of_the_python_that_was_found(checkout):
+    checkout.python3("exit 1")
+    checkout.script(checkout.tools / "python3.11", "case $2 in *ensurepip*) exit 1;; esac")
+    assert "apt install python3.11-venv" in checkout.run("status").stderr
+
+
+def test_another_operating_system_gets_one_line_before_anything_is_installed(checkout):
+    checkout.script(checkout.tools / "uname", "echo Darwin")
+    checkout.script(checkout.tools / "readlink", "echo 'illegal option' >&2; exit 1")
+    result = checkout.run("up", "x")
+    (line,) = result.stderr.splitlines()
+    assert result.returncode == 78 and "Linux" in line and "image" in line
 
 
 def test_an_installed_checkout_runs_at_once_from_anywhere(checkout, tmp_path):
