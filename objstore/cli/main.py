@@ -54,6 +54,8 @@ def main(
     environ: Mapping[str, str] | None = None,
 ) -> int:
     """Runs one subcommand and returns the exit code."""
+    if argv is None:
+        _default_home()
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     load = _import_permanently if argv is None else importlib.import_module
     if "_ARGCOMPLETE" in terminal.environ:
@@ -69,6 +71,12 @@ def main(
     for warning in unknown_variables(terminal.environ):
         terminal.report_problem(warning)
     return run_command(partial(_parse_and_run, command, module, words[len(command.name.split()) :], terminal), terminal)
+
+
+def _default_home() -> None:
+    """Sets a missing HOME, so that "~" can be expanded. A user without a passwd entry gets "/", as in Docker."""
+    home = os.path.expanduser("~")
+    os.environ.setdefault("HOME", "/" if home == "~" else home)
 
 
 def _parse_and_run(command: Command, module: ModuleType, words: Sequence[str], terminal: Terminal) -> int:

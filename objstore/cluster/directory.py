@@ -33,6 +33,7 @@ DEVICE = "d1"
 MEMBERS_FILE = "cluster.json"
 ON_DRIVE = ".objstore"
 """The name of the directory that `objstore server` keeps on a drive, or of a link to it."""
+_TEMPORARY_PREFIX = "objstore-of-user-"
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +50,9 @@ class ClusterDirectory:
         """
         root = Path(os.path.realpath(os.path.expanduser(path)))
         places = (root / ON_DRIVE, root / OWN_FOLDER / ON_DRIVE)
-        return cls(next((each.resolve() for each in places if os.path.isdir(each / "etc")), root))
+        found = (each for each in places if os.path.isdir(each / "etc"))
+        own = (each for each in found if not (each.is_symlink() and is_squatted(each.readlink().parent)))
+        return cls(next((each.resolve() for each in own), root))
 
     @property
     def etc(self) -> Path:
@@ -133,6 +136,20 @@ class ClusterDirectory:
 
     def log_file(self, role: str, node: str) -> Path:
         return self.log / (f"{role}-{node}.log" if node != "-" else f"{role}.log")
+
+
+def temporary_state_folder(parent: Path) -> Path:
+    """Returns the folder in /var/tmp or a similar place that holds the directories of a user without a home."""
+    return parent / f"{_TEMPORARY_PREFIX}{os.geteuid()}"
+
+
+def is_squatted(folder: Path) -> bool:
+    """Returns whether a folder has the name of one user's temporary_state_folder(), but belongs to another user."""
+    try:
+        is_temporary = folder.name.startswith(_TEMPORARY_PREFIX)
+        return is_temporary and folder.name != f"{_TEMPORARY_PREFIX}{folder.lstat().st_uid}"
+    except OSError:
+        return False
 
 
 def _file_or_directory(file: Path) -> Path:

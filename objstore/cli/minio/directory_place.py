@@ -23,7 +23,7 @@ from pathlib import Path
 
 from objstore.cli.environment import option_value
 from objstore.cli.terminal import CommandError
-from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
+from objstore.cluster.directory import ON_DRIVE, ClusterDirectory, is_squatted, temporary_state_folder
 from objstore.cluster.recovery.drive_places import node_places
 from objstore.cluster.recovery.recovery_key import create_recovery_key, read_recovery_key
 from objstore.cluster.recovery.sealed_copy import read_copy
@@ -103,14 +103,26 @@ def _check_new(drive: Path) -> None:
 
 
 def _off_drives(drives: Sequence[Path], environ: Mapping[str, str]) -> Path:
-    """Returns a folder that is on none of the drives: that of OBJSTORE_CLUSTER, or else the user's folder for state."""
-    state = environ.get("XDG_STATE_HOME") or (environ.get("HOME") and f"{environ['HOME']}/.local/state")
-    for text in filter(None, (option_value(environ, "OBJSTORE_CLUSTER"), state and f"{state}/objstore")):
-        folder = Path(os.path.realpath(os.path.expanduser(text)))
+    """Returns a folder that is on none of the drives: that of OBJSTORE_CLUSTER, or else the user's folder for state.
+
+    A user without a writable home gets a temporary folder. That suffices, because the drives can restore the directory.
+    """
+
+    def is_suitable(folder: Path) -> bool:
         is_writable = os.access(next(each for each in (folder, *folder.parents) if os.path.exists(each)), os.W_OK)
         is_on_drive = any(folder.is_relative_to(os.path.realpath(drive)) for drive in drives)
-        if is_writable and not is_on_drive and not minio_refusal(folder):
+        return is_writable and not is_on_drive and not minio_refusal(folder)
+
+    state = environ.get("XDG_STATE_HOME") or (environ.get("HOME") and f"{environ['HOME']}/.local/state")
+    for text in filter(None, (option_value(environ, "OBJSTORE_CLUSTER"), state and f"{state}/objstore")):
+        if is_suitable(folder := Path(os.path.realpath(os.path.expanduser(text)))):
             return folder
+    for text in filter(None, (environ.get("TMPDIR"), "/var/tmp", "/tmp")):
+        with suppress(OSError):
+            if is_suitable(folder := temporary_state_folder(Path(os.path.realpath(text)))):
+                folder.mkdir(mode=0o700, exist_ok=True)
+                if not is_squatted(folder):
+                    return folder
     raise CommandError("several drives need a writable folder that is on none of them; set XDG_STATE_HOME to one")
 
 
