@@ -201,7 +201,7 @@ def _certificates(arguments: argparse.Namespace, environ: Mapping[str, str], war
         return {}
     folder = Path(arguments.certs_dir or Path(arguments.config_dir or "~/.minio", "certs")).expanduser()
     certificate, key = folder / "public.crt", folder / "private.key"
-    if any(folder.glob("CAs/*")) or any(folder.glob("*/public.crt")):
+    if os.path.isdir(folder) and (any(folder.glob("CAs/*")) or any(folder.glob("*/public.crt"))):
         warn(f"warning: the folders in {folder} are not read; put the authorities to trust in $SSL_CERT_FILE")
     if os.path.lexists(certificate) or os.path.lexists(key):
         return {"OBJSTORE_TLS_CERT": str(certificate), "OBJSTORE_TLS_KEY": str(key)}
