@@ -6,8 +6,8 @@
     a request that fails                        -> {"ok": false, "error": "why"}
 
 The socket is addressed through /proc/self/fd, because a UNIX socket address holds only 107 bytes and the directory's
-path may be longer. If the file system has no inode for the socket, it gets a name in the abstract namespace instead.
-Any user can take or reach such a name, so each end checks the user of the other.
+path may be longer. If the file system is full or has no socket files, the socket gets a name in the abstract namespace
+instead. Any user can take or reach such a name, so each end checks the user of the other.
 """
 
 from __future__ import annotations
@@ -18,11 +18,9 @@ import selectors
 import socket
 import struct
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
-
-from objstore.runtime.disk.errors import NO_SPACE
 
 SOCKET_NAME = "control.sock"
 _LINE_LIMIT = 64 << 10
@@ -53,9 +51,9 @@ class ControlServer:
         try:
             with _short_path(self._directory) as path:
                 sock.bind(path)
-        except OSError as error:
-            if error.errno not in NO_SPACE:
-                raise
+        except OSError:  # File systems refuse a socket with many different errors, and some leave a plain file.
+            with suppress(OSError):
+                (self._directory / SOCKET_NAME).unlink()
             sock.bind(_abstract_name(self._directory))
         finally:
             os.umask(mask)
@@ -148,7 +146,9 @@ def _connect(sock: socket.socket, directory: Path) -> None:
         with _short_path(directory) as path:
             sock.connect(path)
     except FileNotFoundError:
-        if sock.connect_ex(_abstract_name(directory)) or _user_of(sock) not in (0, directory.stat().st_uid):
+        # Some file systems show one owner for all files, so the supervisor's user may not own the directory.
+        trusted = (0, os.geteuid(), directory.stat().st_uid)
+        if sock.connect_ex(_abstract_name(directory)) or _user_of(sock) not in trusted:
             raise
 
 
