@@ -7,6 +7,7 @@ sends READY=1, RELOADING=1 and watchdog notifications to systemd.
 from __future__ import annotations
 
 import argparse
+import logging
 import os
 import sys
 from collections.abc import Mapping, Sequence
@@ -17,6 +18,7 @@ from objstore.cli.cluster.arguments import directory_of
 from objstore.cli.main import run_command
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
+from objstore.cluster.setup.secret_files import repair_modes
 from objstore.node import agent
 from objstore.runtime.process import current
 from objstore.runtime.process.supervisor import CannotStart, Supervisor, SupervisorOptions
@@ -68,6 +70,8 @@ def _serve(directory: ClusterDirectory) -> int:
 
     current.set_title(agent.ROLE, "-", str(directory.root))
     logs.log_to_stderr()
+    for message in repair_modes(directory):
+        logging.getLogger("objstore.agent").warning("%s", message)
     try:
         # rsync keeps its lock files here. `objstore up` creates this directory itself.
         directory.run.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -28,6 +28,7 @@ from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.setup import addresses, console_file, linked_drives
 from objstore.cluster.setup.init import InitError, check_directory
+from objstore.cluster.setup.secret_files import repair_modes
 from objstore.cluster.state.members import MembersError
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import IniEntry
@@ -146,6 +147,8 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
     if lock.is_held(directory.run):
         terminal.say(f"{directory.root}: already running; see: objstore status --cluster {directory.root}")
         return OK
+    for message in repair_modes(directory):
+        terminal.report_problem(message)
     with as_command_errors():
         RingCoordinator(directory.etc).repair()
     mark_earlier_removals(directory)

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
+from objstore.runtime.disk.secret_modes import TOO_OPEN
 from objstore.runtime.net.listen import format_address, is_free, local_host
 
 FILES_MIN = 16_384
@@ -92,7 +93,7 @@ def check_file_modes(files: Iterable[Path]) -> Iterator[DoctorFinding]:
                 mode = stat.S_IMODE(file.stat().st_mode)
             except OSError:
                 continue  # The code that reads the file reports this error.
-            if mode & 0o027:
+            if mode & TOO_OPEN:
                 yield DoctorFinding(
                     "secrets",
                     f"{file} contains secrets but has mode {mode:04o}",

@@ -34,8 +34,7 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.preflight import erasure_problems, ring_problems, secret_problems
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server, scan_server
-from objstore.cluster.recovery.recovery_key import FILE_NAME as RECOVERY_KEY
-from objstore.cluster.setup.node_layout import SECRET_FILES
+from objstore.cluster.setup.secret_files import secret_files
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.node.checks import check_cluster_directory
@@ -144,13 +143,7 @@ def examine_directory(directory: ClusterDirectory) -> tuple[list[DoctorFinding],
     servers, problems, _ = check_cluster_directory(directory)
     findings = [
         *(_configuration_findings(problems)),
-        *check_file_modes(
-            [
-                directory.swift_conf,
-                directory.proxy_conf,
-                *(directory.etc / name for name in (*SECRET_FILES, RECOVERY_KEY)),
-            ]
-        ),
+        *check_file_modes(secret_files(directory)),
         *_check_servers(servers, is_running),
     ]
     return findings, admitted(servers), shown_clock(servers)

@@ -7,6 +7,7 @@ import os
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from objstore.cli.cluster import init, up
@@ -122,7 +123,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     options = parse_with_variables(parser, [str(directory.root), "--drives", *map(str, drives)], environ)
 
     declaration = settings.declaration_of(variables)
-    declaration.prepare = place.record if place else None
+    declaration.prepare = partial(place.record, warn) if place else None
     if place and "encryption.encrypt" in declaration.settings:
         warn("warning: the drives also hold the key of the encrypted objects; keep it on another volume with --dir")
     openid.declare(variables, declaration, warn)

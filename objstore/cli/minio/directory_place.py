@@ -16,7 +16,7 @@ import os
 import re
 import secrets
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -32,6 +32,7 @@ from objstore.core.errors import DomainError
 from objstore.runtime.disk.devices import LINKED_DATA, is_mounted
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import minio_refusal
+from objstore.runtime.disk.secret_modes import restrict_to_owner
 from objstore.wire.identity import cluster_id
 
 _KEY_FILE = f"{ON_DRIVE}-key"
@@ -45,7 +46,7 @@ class DirectoryPlace:
     directory: ClusterDirectory
     recovery_key: str = field(default="", repr=False)
 
-    def record(self) -> None:
+    def record(self, warn: Callable[[str], None] = lambda text: None) -> None:
         """Leaves the key and the link on the drives, once the directory exists. Raises ConfigError or OSError."""
         directory = self.directory
         key = read_recovery_key(directory.etc) or create_recovery_key(directory.etc, Fs())
@@ -55,6 +56,8 @@ class DirectoryPlace:
             with suppress(OSError):  # A failed or full drive must not prevent the start.
                 if _read_key(drive) != (directory.root.name, key):
                     Fs().replace_file(str(drive / _KEY_FILE), f"{directory.root.name} {key}\n".encode(), 0o600)
+                if text := restrict_to_owner(drive / _KEY_FILE)[1]:
+                    warn(f"warning: {text}")
                 publish(directory, drive)
 
 

@@ -21,6 +21,7 @@ from objstore.cli.minio.variables import MinioVariables
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.account import Account
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.setup.secret_files import OPENID_SECRET_FILE
 from objstore.s3.iam.openid import provider_name
 
 _FAMILY = "MINIO_IDENTITY_OPENID"
@@ -29,7 +30,6 @@ _BUILT_IN = ("consoleAdmin", "readwrite", "readonly", "writeonly")
 """The console gives a user the first role that allows it, so the most privileged comes first."""
 _ARN = f"arn:aws:iam::{OWNER.partition(':')[0]}"
 _PATH = "/openid/"
-_SECRET_FILE = "openid-client-secret"
 _log = logging.getLogger("objstore.buckets")
 
 
@@ -68,8 +68,8 @@ def declare(variables: MinioVariables, declaration: Declaration, warn: Callable[
         own = " ".join(each for each in scopes.replace(",", " ").split() if each != "openid")
         declaration.settings["console.openid_scopes"] = checked("console.openid_scopes", names["SCOPES"], own)
     if secret:
-        declaration.secrets[_SECRET_FILE] = secret
-        declaration.settings["console.openid_client_secret_file"] = f"%(here)s/{_SECRET_FILE}"
+        declaration.secrets[OPENID_SECRET_FILE] = secret
+        declaration.settings["console.openid_client_secret_file"] = f"%(here)s/{OPENID_SECRET_FILE}"
     provider = _Provider(issuer, client_id, "" if policies else claim or "policy", roles)
     declaration.steps.append(StartStep("set up the roles for single sign-on", provider.set_up))
 

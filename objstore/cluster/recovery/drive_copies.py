@@ -33,6 +33,7 @@ from objstore.core.errors import LockTimeout
 from objstore.ring.identity.drive_label import COPY_PATH
 from objstore.runtime.concurrency.timed_calls import call_on_drives
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.secret_modes import restrict_to_owner
 from objstore.wire.identity import cluster_id
 
 _DELIBERATE = "any"
@@ -184,6 +185,7 @@ class CopyWriter:
         try:
             if not is_usable():
                 return []
+            restrict_to_owner(drive / COPY_PATH)  # A user who can read the copy can try to guess the owner's key.
             status = os.stat(drive / COPY_PATH)
             stamp = status.st_dev, status.st_ino, status.st_ctime_ns
             if drive not in self._known or self._known[drive][0] != stamp:

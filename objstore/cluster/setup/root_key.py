@@ -7,6 +7,7 @@ import secrets
 from collections.abc import Mapping
 from pathlib import Path
 
+from objstore.config.generated_keys import HEADING
 from objstore.config.inifile import IniFile
 from objstore.config.report import pipeline
 
@@ -15,7 +16,7 @@ ON_REQUEST: Mapping[str, str] = {"encrypt": "requested"}
 """The settings of a new cluster's encryption filter."""
 _KEY_BYTES = 32
 _TEXT = """\
-# The root secrets of server-side encryption. Keep a copy of this file apart from the drives and their backups:
+{heading} Keep a copy of this file apart from the drives and their backups:
 # an encrypted object cannot be read without its secret. Add a secret on all nodes with: objstore config add-key
 # See doc/operations/encryption.md for rotation and for named keys (SSE-KMS).
 [keymaster]
@@ -25,7 +26,7 @@ encryption_root_secret = {secret}
 
 def new_keymaster_conf() -> str:
     """Returns the text of keymaster.conf with a new root secret."""
-    return _TEXT.format(secret=base64.b64encode(secrets.token_bytes(_KEY_BYTES)).decode())
+    return _TEXT.format(heading=HEADING, secret=base64.b64encode(secrets.token_bytes(_KEY_BYTES)).decode())
 
 
 def shared_encryption(etc: Path, proxy: IniFile) -> tuple[str, dict[str, str]]:

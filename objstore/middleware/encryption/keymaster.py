@@ -7,10 +7,13 @@ permanently. To rotate, add a secret and make it active. Never remove a secret w
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from pathlib import Path
 from typing import ClassVar
 
+from objstore.config.generated_keys import is_generated
 from objstore.config.settings import reads, setting, text
 from objstore.http.wsgi.environ import KEYRING, Environ, StartResponse, WSGIApp
 from objstore.middleware.encryption.keyring import Keyring
@@ -21,6 +24,7 @@ from objstore.middleware.encryption.root_secrets import (
     keymaster_settings,
     secret_ids,
 )
+from objstore.runtime.disk.secret_modes import restrict_to_owner
 
 SECRET = "encryption_root_secret"
 SECTION = "keymaster"
@@ -63,5 +67,8 @@ def keyring_of(settings: KeymasterSettings, file: str) -> Keyring:
 
 @reads(KeymasterSettings)
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Keymaster]:
-    keyring = keyring_of(*keymaster_settings(KeymasterSettings, SECTION, global_conf, local_conf))
+    settings, file = keymaster_settings(KeymasterSettings, SECTION, global_conf, local_conf)
+    if is_generated(Path(file)) and (text := restrict_to_owner(Path(file))[1]):
+        logging.getLogger("objstore.keymaster").warning("%s", text)
+    keyring = keyring_of(settings, file)
     return lambda app: Keymaster(app, keyring)

@@ -20,13 +20,14 @@ from typing import TypeVar
 
 from objstore.config.boot import PASTE_KEYS, settings_for
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
+from objstore.config.generated_keys import is_generated
 from objstore.config.inifile import read_ini
 from objstore.config.settings import Settings, choice, plain_text, setting, text
 from objstore.middleware.encryption.keyring import VERSIONS, WRITTEN_VERSION
+from objstore.runtime.disk.secret_modes import TOO_OPEN
 
 SECRET_BYTES_MIN = 32
 _PATH_KEY = "keymaster_config_path"
-_GROUP_WRITES_OR_OTHERS = stat.S_IWGRP | stat.S_IRWXO
 
 
 @dataclass(frozen=True)
@@ -84,12 +85,15 @@ def keymaster_settings(
 
 
 def _check_mode(path: Path) -> None:
-    """Raises ConfigError if the file's permissions are too open. Any user who can read it can decrypt every object."""
+    """Raises ConfigError if the file's permissions are too open. Any user who can read it can decrypt every object.
+
+    The file that objstore has generated is accepted, because the proxy repairs its mode or warns (keymaster.py).
+    """
     try:
         mode = path.stat().st_mode
     except OSError as error:
         raise ConfigError([ConfigProblem(str(path), "", "", "", f"a readable file: {error.strerror}")]) from None
-    if mode & _GROUP_WRITES_OR_OTHERS:
+    if mode & TOO_OPEN and not is_generated(path):
         shown = oct(stat.S_IMODE(mode))[2:]
         hint = f"chmod 640 {path}"
         expected = f"a file that only its owner and group can read, its mode is {shown}"

@@ -25,12 +25,12 @@ from objstore.cli.terminal import CommandError
 from objstore.client.account import Account
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.setup.secret_files import DECLARED_FILE
 from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.core.errors import DomainError
 from objstore.core.events.targets import EventTarget
 from objstore.runtime.disk.fs import Fs
 
-_FILE_NAME = "declared.json"
 _LOCAL_SECRET = "console.openid_client_secret_file"
 """Only this node has that file, without which another console's single sign-on would fail."""
 
@@ -118,7 +118,7 @@ def _set_targets(declaration: Declaration, directory: ClusterDirectory, account:
 
 
 def _read(directory: ClusterDirectory) -> dict[str, Any]:
-    path = directory.etc / _FILE_NAME
+    path = directory.etc / DECLARED_FILE
     try:
         found = json.loads(path.read_bytes())
         return {"settings": dict(found["settings"]), "targets": list(found["targets"])}
@@ -129,7 +129,7 @@ def _read(directory: ClusterDirectory) -> dict[str, Any]:
 
 
 def _write(directory: ClusterDirectory, record: Mapping[str, Any]) -> None:
-    _write_if_changed(directory, _FILE_NAME, json.dumps(record, indent=1, sort_keys=True))
+    _write_if_changed(directory, DECLARED_FILE, json.dumps(record, indent=1, sort_keys=True))
 
 
 def _write_if_changed(directory: ClusterDirectory, name: str, text: str) -> None:

@@ -5,6 +5,7 @@ import os
 
 import pytest
 
+from objstore.cluster.setup.root_key import new_keymaster_conf
 from objstore.config.errors import ConfigError
 from objstore.http.wsgi.environ import KEYRING
 from objstore.middleware.encryption.crypto_meta import KeyId
@@ -63,6 +64,14 @@ def secret_file(tmp_path, text, mode=0o640):
 def test_secrets_may_stand_in_a_file_of_their_own(tmp_path):
     path = secret_file(tmp_path, f"[keymaster]\nencryption_root_secret = {SECRET}\n")
     assert keyring(keymaster_config_path=path).object_key(KeyId("2", "/a/c/o"))
+
+
+@pytest.mark.parametrize("mode", [0o660, 0o777])
+def test_a_proxy_repairs_the_mode_of_the_generated_file(tmp_path, mode, caplog):
+    path = secret_file(tmp_path, new_keymaster_conf(), mode)
+    filter_factory({}, keymaster_config_path=path)
+    assert os.stat(path).st_mode & 0o777 == 0o600
+    assert "its mode was changed" in caplog.text
 
 
 @pytest.mark.parametrize("mode", [0o644, 0o660, 0o604, 0o641])

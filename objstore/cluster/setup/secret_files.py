@@ -1,0 +1,49 @@
+"""The files with secrets that objstore generates in DIR/etc, and the repair of their modes at each start."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from objstore.cluster import etc_checksums
+from objstore.cluster.configuration import record
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.formation import secret
+from objstore.cluster.local.self_signed import SelfSignedFiles
+from objstore.cluster.recovery import recovery_key
+from objstore.cluster.setup.node_layout import SECRET_FILES
+from objstore.cluster.setup.root_key import KEYMASTER_FILE
+from objstore.cluster.trust import rsync_access
+from objstore.config.generated_keys import is_generated
+from objstore.runtime.disk.secret_modes import restrict_to_owner
+
+DECLARED_FILE = "declared.json"
+"""The settings that `objstore server` has taken from MinIO's variables."""
+OPENID_SECRET_FILE = "openid-client-secret"
+_NAMES = (
+    OPENID_SECRET_FILE,
+    *SECRET_FILES,
+    DECLARED_FILE,
+    etc_checksums.RECORD_FILE,
+    record.FILE_NAME,
+    recovery_key.FILE_NAME,
+    rsync_access.SECRETS_FILE,
+    secret.FILE_NAME,
+)
+
+
+def secret_files(directory: ClusterDirectory) -> Iterator[Path]:
+    """Yields the paths of the files, of which some may be missing."""
+    etc, proxy, tls = directory.etc, directory.proxy_conf, SelfSignedFiles.in_etc(directory.etc)
+    yield directory.swift_conf
+    yield from sorted(proxy.glob("*.conf")) if proxy.is_dir() else [proxy]
+    if is_generated(etc / KEYMASTER_FILE):
+        yield etc / KEYMASTER_FILE
+    yield from (etc / name for name in _NAMES)
+    yield from (tls.key, tls.authority_key)
+
+
+def repair_modes(directory: ClusterDirectory) -> list[str]:
+    """Restricts each file that other users can access to its owner, and returns the messages for the user."""
+    results = map(restrict_to_owner, secret_files(directory))
+    return [f"{'note' if is_protected else 'warning'}: {text}" for is_protected, text in results if text]
