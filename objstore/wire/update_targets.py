@@ -24,6 +24,8 @@ among them (proxy/write/update_targets.py).
                              reports the same for the account's replicas (container_change.py).
     X-Backend-Objstore-Again: yes    the write is resent only for its row; if it has been replaced, the server sends
                                      the row of the current version
+    X-Backend-Objstore-Row-Timeout: 5    the write fails without its row, so the server waits this many seconds for the
+                                         container's replicas, also for those that it would skip as slow
 """
 
 from __future__ import annotations
@@ -46,6 +48,8 @@ FOOTERS = {CONTAINER: "x-objstore-container", QUEUE: "x-objstore-delete-at"}
 """The footer names of each kind of target."""
 LISTED = "x-objstore-listed"
 AGAIN = "x-backend-objstore-again"
+ROW_TIMEOUT = "x-backend-objstore-row-timeout"
+ROW_TIMEOUT_MAX_S = 60.0
 NEVER_OF_CLIENTS = frozenset(
     {SHARDING_STATE, QUEUE_CONTAINER}
     | {f"{kind}-{part}" for kind in (CONTAINER, QUEUE, ACCOUNT) for part in ("host", "device", "partition")}
@@ -120,6 +124,15 @@ def acknowledged_targets(targets: Sequence[UpdateTarget], headers: Mapping[str, 
 def of_shard(path: str) -> tuple[str, str]:
     """Returns the header that sends the row to the shard account/container."""
     return title(SHARD), quoted(path)
+
+
+def row_timeout_s(header: Header) -> float:
+    """Returns the value of ROW_TIMEOUT, or 0 if it is absent or invalid."""
+    try:
+        timeout_s = float(header(ROW_TIMEOUT) or 0)
+    except ValueError:
+        return 0.0
+    return min(timeout_s, ROW_TIMEOUT_MAX_S) if timeout_s > 0 else 0.0
 
 
 def shard_path(header: Header) -> str | None:

@@ -15,7 +15,7 @@ import pytest
 
 from tests.s3.client import Client
 from tests.s3.signing import Signer
-from tests.support.cluster import like_a_newcomers, until
+from tests.support.cluster import Cluster, like_a_newcomers, until
 from tests.support.cluster_pair import new_bucket
 
 NODE_TIMEOUT_S = 2
@@ -143,3 +143,29 @@ def test_no_deletion_fails_beside_busy_loops_and_a_rebuild(cluster, client):
     with busy_loops(cluster) as names, ThreadPoolExecutor(4) as pool:
         results = [pool.submit(failures_of, client, deletions, islice(names(), n, None, 4)) for n in range(4)]
     assert [each for result in results for each in result.result()] == []
+
+
+def test_a_write_succeeds_although_every_container_server_misses_the_timeout_for_rows(tmp_path):
+    cluster = Cluster(tmp_path, nodes=1, replicas=1, engine="files")
+    cluster.configure("app:object-server", "container_update_timeout", 0.000001, kind="object")
+    with cluster:
+        assert cluster.request("PUT", "/c")[0] == 201
+        assert cluster.request("PUT", "/c/o", b"body")[0] == 201
+        assert cluster.request("GET", "/c")[2] == b"o\n"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("policy", ["3", "2+2"])
+def test_no_first_write_to_a_new_bucket_fails_beside_busy_loops(tmp_path, policy):
+    def new_bucket_with_object(client, name):
+        return [client.put(f"/bucket-{name}"), client.put(f"/bucket-{name}/key", b"body")]
+
+    cluster = like_a_newcomers(tmp_path / "cluster", "--policy", f"main:{policy}")
+    cluster.within = ("prlimit", "--nofile=1024:1024")
+    with cluster:
+        client = Client(cluster.address, Signer("admin:admin", cluster.key()))
+        with busy_loops(cluster) as names, ThreadPoolExecutor(16) as pool:
+            jobs = [islice(names(), number, None, 16) for number in range(16)]
+            results = [pool.submit(failures_of, client, new_bucket_with_object, each) for each in jobs]
+        assert [each for result in results for each in result.result()] == []
+    assert "Too many open files" not in cluster.logs()

@@ -139,8 +139,12 @@ def container_replicas(
 ) -> UpdateDestinations:
     """Returns the container replicas that the request's headers and footers name. There may be none."""
     shard = update_targets.shard_path(request.header)
-    found = _located(update_targets.CONTAINER, request, shard or f"{path.account}/{path.container}", footers)
-    return UpdateDestinations(*found, request.header(SHARDING_STATE), shard)
+    database = shard or f"{path.account}/{path.container}"
+    targets, is_broken = _located(update_targets.CONTAINER, request, database, footers)
+    if request.header(update_targets.ROW_TIMEOUT) is not None:
+        timeout_s = update_targets.row_timeout_s(request.header)
+        targets = tuple(target._replace(timeout_s=timeout_s) for target in targets)
+    return UpdateDestinations(targets, is_broken, request.header(SHARDING_STATE), shard)
 
 
 def queue_replicas(

@@ -6,7 +6,8 @@ A busy container thus costs the peer one request and one commit for many rows. A
 receives individual requests. A single row is sent without delay.
 
 Each row has the same timeout, counted from its submission. A peer that times out is skipped until it responds again
-(peers/unresponsive.py). Its rows fail immediately, and the caller stores them for the updater.
+(peers/unresponsive.py). Its rows fail immediately, and the caller stores them for the updater. The exception is a
+row that the proxy resends with a timeout of its own, because the client's write would otherwise fail.
 """
 
 from __future__ import annotations
@@ -39,11 +40,13 @@ class ContainerReplica(NamedTuple):
     """One replica of a container's database.
 
     path: /device/partition/account/container. The names may be those of a shard.
+    timeout_s: The timeout that the proxy has asked for, or 0 for the server's own.
     """
 
     host: str
     port: int
     path: str
+    timeout_s: float = 0.0
 
 
 class PeerCall(Protocol):
@@ -139,6 +142,9 @@ class RowDelivery:
         """
         now = self._clock.monotonic()
         address = (target.host, target.port)
+        if target.timeout_s:
+            deadline = now + max(target.timeout_s, self._timeout_s)
+            return not self._unresponsive.is_frozen(address) and self._send_alone(target, row, deadline)
         if self._unresponsive.is_unresponsive(address):
             return False
         deadline = now + self._timeout_s

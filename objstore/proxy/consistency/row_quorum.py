@@ -32,7 +32,8 @@ from objstore.wire.update_targets import (
 )
 
 _PAUSES_S = (0.0, 0.1, 0.5, 1.0)
-"""The pause before each attempt to resend the write."""
+"""The pause before each attempt to resend the write. The first attempt does not wait for slow replicas, because the
+others usually form a majority."""
 _PROBE_TIMEOUT_S = 1.0
 """The time that the members have to report their free space. It only decides the status of a failure."""
 
@@ -89,7 +90,9 @@ def resend_row(
     for pause_s in _PAUSES_S:
         green.sleep(pause_s)
         for node in sorted(place.order.voting(place.ring, place.partition), key=lambda node: node not in stored):
-            with_row = repeat_for_row(services, place, node, request, etag, rows, rows.members, use_replication)
+            with_row = repeat_for_row(
+                services, place, node, request, etag, rows, rows.members, use_replication, waits_for_slow=pause_s > 0
+            )
             if with_row is not None:
                 if services.is_row_quorum(rows, with_row):
                     return True

@@ -16,6 +16,7 @@ from objstore.wire.fragments import COMMIT
 from objstore.wire.update_targets import (
     AGAIN,
     CONTAINER,
+    ROW_TIMEOUT,
     UpdateTarget,
     acknowledged_targets,
     encode,
@@ -32,6 +33,8 @@ def repeat_for_row(
     rows: RingLocation,
     members: Sequence[ReplicaLocation],
     use_replication: bool,
+    *,
+    waits_for_slow: bool = False,
 ) -> list[ReplicaLocation] | None:
     """Repeats a write to one object server, so that it sends the row to these members of the container.
 
@@ -39,9 +42,12 @@ def repeat_for_row(
     respond or has not applied the write.
 
     etag: The ETag of the body. It keeps a server that no longer has the object from storing the empty body.
+    waits_for_slow: Gives the members half of node_timeout, instead of the object server's short timeout.
     """
     targets = targets_of(members, rows.partition, use_replication=use_replication)
     own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
+    if waits_for_slow:
+        own.append((title(ROW_TIMEOUT), f"{place.settings.node_timeout / 2:g}"))
     again = request._replace(headers=[*request.headers, (title(AGAIN), "yes"), *own])
     exchange = services.caller.start(node, again, use_replication=use_replication)
     if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + place.settings.node_timeout):

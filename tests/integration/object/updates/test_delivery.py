@@ -320,3 +320,22 @@ class TestAnnouncedRows:
         made_later.set()
         assert all(task.join() for task in (first, announced, announced_later))
         assert [[item["name"] for item in call[2]] for call in peer.calls] == [["o2", "o1", "o3"]]
+
+
+def test_a_row_with_its_own_timeout_goes_to_a_peer_that_is_skipped_as_slow(clock):
+    peer, probe = ScriptedPeer(PeerTimedOut("slow")), Frozen()
+    peer.gate.set()
+    delivery = delivery_to(peer, clock, 1.0, probe)
+    assert [delivery.deliver(TARGET, row(1)), delivery.deliver(TARGET, row(1)), len(peer.calls)] == [False, False, 1]
+    assert delivery.deliver(TARGET._replace(timeout_s=5.0), row(1))
+    probe.thaw()
+
+
+def test_a_row_with_its_own_timeout_does_not_wait_for_a_frozen_peer(clock):
+    peer, outcomes = ScriptedPeer(PeerTimedOut("frozen")), iter([False, True])
+    peer.gate.set()
+    delivery = delivery_to(peer, clock, 1.0, lambda _: next(outcomes))
+    assert not delivery.deliver(TARGET, row(1))
+    sleep(0)
+    assert not delivery.deliver(TARGET._replace(timeout_s=5.0), row(1))
+    assert len(peer.calls) == 1
