@@ -18,6 +18,9 @@ RETRY_S = 600.0
 """The delay before another upgrade attempt to a server that lacks the protocol."""
 AGAIN_S = 1.0
 """The delay before another upgrade attempt to a server that was unreachable."""
+LATE_RESPONSE_S = 10.0
+"""The least time for the response to that attempt. A busy server would miss the timeout for connecting every time, and
+then get the more expensive HTTP requests. No caller waits for an upgrade."""
 
 
 class _Closable(Protocol):
@@ -75,8 +78,9 @@ class UpgradedConnections(Generic[Shared]):
 
     def _upgrade(self, address: Address, timeout_s: float) -> PeerStream | None:
         connection = self._connect(*address, timeout_s)
+        response_s = max(timeout_s, LATE_RESPONSE_S) if address in self.unreachable else timeout_s
         try:
-            return connection.switch_protocols(self._method, self._protocol, timeout_s)
+            return connection.switch_protocols(self._method, self._protocol, response_s)
         except BaseException:
             connection.close()
             raise
