@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.daemon.context import DaemonContext
+from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.database import Databases
 from objstore.db.kind import DatabaseKind
 from objstore.http.client.api import ConnectionPool
@@ -42,7 +43,14 @@ def make_replicator(
     logger = logging.getLogger(f"objstore.{surroundings.name}")
     peers = DatabasePeers(ConnectionPool(), conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout)
     ip, port = surroundings.address
-    databases = Databases(kind, logger, prefers_repair=cluster.prefers_repair, stored_format=cluster.stored_format)
+    idle_count = IDLE_CONNECTIONS_PER_PASS + settings.concurrency
+    databases = Databases(
+        kind,
+        logger,
+        idle_connections=idle_count,
+        prefers_repair=cluster.prefers_repair,
+        stored_format=cluster.stored_format,
+    )
     clock = surroundings.clock
     sync_states = SyncStateStore(
         surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age
