@@ -17,6 +17,7 @@ from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.places import LivePlaces
 from objstore.runtime.disk.drive_guards import guarding
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.lost_attributes import stripped_file
 from objstore.wire.identity import cluster_id
 
 
@@ -32,6 +33,7 @@ def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None) -> D
         cluster_id(cluster.secrets),
         places_of(server),
         foreign_file=partial(foreign_file, secrets=cluster.secrets),
+        stripped_file=stripped_file,
         fs=fs,
     )
 

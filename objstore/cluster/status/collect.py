@@ -53,6 +53,7 @@ from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives, call_with_timeout
 from objstore.runtime.disk import failed_drives
+from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.net.listen import Address, format_address
 
 DEADLINE_S = 1.5
@@ -320,9 +321,10 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
     failed, weights, hardware = failed_drives.read(cache), _weights(files, rings), recorded_hardware(cache)
 
     def look(path: Path, mount_check: bool) -> DriveSnapshot:
-        fact = inspect_drive(node, path, mount_check, may_estimate=True)
-        if not fact.problem and (problem := drive_problem(guards, path.name)):
+        # This comes first, because even a reader of a packed index changes the files of its drive.
+        if (is_mounted(path) or not mount_check) and (problem := drive_problem(guards, path.name)):
             return DriveSnapshot(node, path.name, f"refused: {problem}")
+        fact = inspect_drive(node, path, mount_check, may_estimate=True)
         if not fact.problem and (problem := stranded_problem(path, files[0].swift_dir)):
             return DriveSnapshot(node, path.name, f"refused: {problem}")
         sets = list(BackfillCounter(cache, SystemClock()).stale_sets(files, rings, path.name))

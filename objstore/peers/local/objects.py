@@ -63,6 +63,7 @@ from objstore.storage.engine import (
     StoredObject,
 )
 from objstore.storage.engines import local_readers_for
+from objstore.storage.lost_attributes import stripped_file
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import LiveSet, versions_of
 from objstore.wire.consistency.times import TIMES
@@ -125,7 +126,8 @@ class LocalObjects:
             except ConfigError:
                 continue  # That server reports the error itself.
             places = LivePlaces(swift_dir, "object", (settings.bind_ip, settings.bind_port or ROLE_PORTS[_SERVER]))
-            with guarding(settings.devices, DriveGuard(settings.devices, cluster_id(secrets), places)):
+            guard = DriveGuard(settings.devices, cluster_id(secrets), places, stripped_file=stripped_file)
+            with guarding(settings.devices, guard):
                 here = ServerDrives(Devices(settings.devices, settings.mount_check), settings.recon_cache_path)
             for ip in local_addresses(settings.bind_ip):
                 drives[ip, settings.bind_port or ROLE_PORTS[_SERVER]] = here

@@ -1,9 +1,10 @@
 """Decides from its labels (drive_label.py) whether a mounted drive is the one that belongs at its mount point.
 
 A drive without labels is new, or was written by Swift or an earlier release. It is accepted and labelled, unless its
-data was written with other hash secrets. Each decision is cached until the labels, the mount or the rings change, so a
-request costs one stat(). An unreadable drive is not refused here, because the operation that uses it reports that
-error.
+data was written with other hash secrets. A drive that has lost its extended attributes is refused (attribute_mark.py).
+
+Each decision is cached until the labels, the mount or the rings change, so a request costs one stat(). An unreadable
+drive is not refused here, because the operation that uses it reports that error.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
+from objstore.ring.identity import attribute_mark
 from objstore.ring.identity.drive_label import (
     DIRECTORY,
     DriveLabel,
@@ -47,6 +49,7 @@ class DriveGuard:
     """The guard (runtime/disk/drive_guards.py) of one server's `devices` directory. Thread-safe.
 
     foreign_file: Returns a file which shows that a drive holds another cluster's data, or None.
+    stripped_file: Returns a file which shows that a drive has lost all extended attributes, or None.
     fs: Writes labels. Without it, the guard only reads, and logs nothing.
     """
 
@@ -59,11 +62,13 @@ class DriveGuard:
         foreign_file: Callable[[Path], Path | None] = lambda drive: None,
         fs: Fs | None = None,
         monotonic: Callable[[], float] = time.monotonic,
+        stripped_file: Callable[[Path], Path | None] = lambda drive: None,
     ) -> None:
         self.cluster = cluster
         self.places = places
         self._root = os.path.realpath(root)
         self._foreign_file = foreign_file
+        self._stripped_file = stripped_file
         self._fs = fs
         self._monotonic = monotonic
         self._decisions: dict[str, _Decision] = {}
@@ -90,6 +95,20 @@ class DriveGuard:
             else:
                 _log.info("device=%s: the drive is in use again", name)
         return problem
+
+    def attribute_problem(self, name: str) -> str:
+        """Returns the result of problem() for a drive that has lost its extended attributes, or "". Raises OSError."""
+        path = f"{self._root}/{name}"
+        if attribute_mark.is_marked(path, read_labels(path)) or attribute_mark.is_loss_accepted(path):
+            return ""
+        if (file := self._stripped_file(Path(path))) is None:
+            return ""
+        place = os.path.realpath(path)
+        return (
+            f"the drive at {place} is not used and is left unchanged, because it has lost the extended attributes that "
+            f"hold the metadata of objects such as {file.relative_to(path)}, as after cp -rp or plain tar; copy it "
+            "again with cp -a, rsync -aHX or tar --xattrs, or see doc/operations/drives.md"
+        )
 
     def is_drive(self, name: str) -> bool:
         """Returns True for a drive that the rings name on this node, or that they used to name at this server.
@@ -145,16 +164,21 @@ class DriveGuard:
                 f"the drive at {path} is not used, because it holds data of another cluster ({file.relative_to(path)} "
                 "was written with other hash secrets); mount the right drive there"
             )
+        if problem := self.attribute_problem(name):
+            return problem
         if self._fs is not None:
-            self._label(self._fs, name, labels, places)
+            try:
+                self._label(self._fs, name, labels, places)
+            except OSError as error:
+                # A full or read-only drive must go on serving reads and deletes.
+                _log.warning("device=%s: the drive's label cannot be written and will be retried: %s", name, error)
         return ""
 
     def _label(self, fs: Fs, name: str, labels: Mapping[str, DriveLabel], places: Places) -> None:
+        path = f"{self._root}/{name}"
         for ring_name, ring in places.rings.items():
-            if name in ring.own and labels.get(ring_name) != (label := DriveLabel.of(self.cluster, ring.own[name])):
-                try:
-                    write_label(fs, f"{self._root}/{name}", ring_name, label)
-                except OSError as error:
-                    # A full or read-only drive must go on serving reads and deletes.
-                    _log.warning("device=%s: the drive's label cannot be written and will be retried: %s", name, error)
-                    return
+            if name in ring.own:
+                if labels.get(ring_name) != (label := DriveLabel.of(self.cluster, ring.own[name])):
+                    write_label(fs, path, ring_name, label)
+                if not attribute_mark.is_marked(path, [ring_name]):
+                    attribute_mark.mark(fs, path, ring_name)

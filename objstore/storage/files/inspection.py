@@ -42,9 +42,12 @@ class FileInspector:
                     continue
                 yield file, name, file.parent.name
 
-    def sample_timestamps(self, drive: Path, count: int) -> Iterator[tuple[str, Timestamp]]:
+    def object_files(self, drive: Path) -> Iterator[Path]:
         files = (file for top in sorted(drive.glob("objects*")) for file in top.glob("*/*/*/*"))
-        for file in islice((file for file in files if file.suffix in (DATA, META, TOMBSTONE)), count):
+        return (file for file in files if file.suffix in (DATA, META, TOMBSTONE))
+
+    def sample_timestamps(self, drive: Path, count: int) -> Iterator[tuple[str, Timestamp]]:
+        for file in islice(self.object_files(drive), count):
             try:
                 yield file.name, Timestamp.parse(file.stem.partition("#")[0])
             except InvalidTimestamp:

@@ -129,3 +129,32 @@ def test_a_hung_folder_outside_the_rings_does_not_stop_a_listing(node):
     guard = node.guard()
     assert [guard.is_drive(name) for name in ("dead", "dead", "d1")] == [False, False, True]
     os.close(os.open(label, os.O_WRONLY | os.O_NONBLOCK))  # Ends the read, and fails unless one is waiting.
+
+
+def with_stripped_file(node):
+    return node.guard(stripped_file=lambda drive: drive / "objects/1.data")
+
+
+def test_a_drive_that_has_lost_its_attributes_is_refused_and_gets_no_mark(node):
+    write_label(Fs(), node.drive, "object", DriveLabel.of(OURS, HERE))
+    assert "lost the extended attributes" in with_stripped_file(node).problem("d1")
+    assert os.listxattr(node.drive / "identity/object") == []
+
+
+def test_a_marked_drive_stays_in_service_when_its_files_are_damaged(node):
+    assert node.guard().problem("d1") == ""
+    assert with_stripped_file(node).problem("d1") == ""
+
+
+def test_an_accepted_loss_does_not_cover_the_next_copy(node):
+    (node.drive / "identity").mkdir()
+    (node.drive / "identity/accept-lost-attributes").touch()
+    assert with_stripped_file(node).problem("d1") == ""
+    os.removexattr(node.drive / "identity/object", "user.objstore.attributes")
+    assert "lost the extended attributes" in with_stripped_file(node).problem("d1")
+
+
+def test_an_accepted_loss_does_not_admit_the_drive_of_another_cluster(node):
+    write_label(Fs(), node.drive, "object", DriveLabel.of("b" * 16, HERE))
+    (node.drive / "identity/accept-lost-attributes").touch()
+    assert "another cluster" in node.guard().problem("d1")
