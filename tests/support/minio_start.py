@@ -38,6 +38,7 @@ class Container:
         self.address, self.console_port = ("127.0.0.1", self.ports.first), self.ports.first + 1
         self.url = "http://{}:{}".format(*self.address)
         self.environ = image_environ(folder)
+        self.within = ()
         if store == "minio":
             self._program = tools.from_conda_forge("minio", MINIO)
             self.environ |= {"MINIO_UPDATE": "off", "MINIO_CI_CD": "1"}
@@ -61,8 +62,7 @@ class Container:
     @contextmanager
     def running(self, *words, is_ready=None, **variables):
         """Runs `WORDS --address … --console-address …` until it responds, and stops it afterwards."""
-        addresses = ["--address", "{}:{}".format(*self.address), "--console-address", f"127.0.0.1:{self.console_port}"]
-        command = [self._program, *map(str, words), *addresses]
+        command = self._command(words)
         environ = self.environ | {name: str(value) for name, value in variables.items()}
         with (
             (self.folder / "output").open("wb") as output,
@@ -76,6 +76,16 @@ class Container:
                 process.terminate()
                 process.wait(PATIENCE_S)
         assert "Traceback" not in self.output, self.output
+
+    def fails(self, *words):
+        """Runs a start that is expected to end by itself, and returns its exit code and its output."""
+        options = {"stdin": subprocess.DEVNULL, "capture_output": True, "text": True, "timeout": PATIENCE_S}
+        done = subprocess.run(self._command(words), env=self.environ, **options)
+        return done.returncode, done.stdout + done.stderr
+
+    def _command(self, words):
+        addresses = ["--address", "{}:{}".format(*self.address), "--console-address", f"127.0.0.1:{self.console_port}"]
+        return [*self.within, self._program, *map(str, words), *addresses]
 
     def _is_ready(self):
         return self.client().get("/minio/health/cluster").status == 200

@@ -44,9 +44,11 @@ from objstore.node import (
     steps,
 )
 from objstore.node.checks import check_cluster_directory
+from objstore.node.drive_checks import unusable_drives
 from objstore.node.serve import programs
 from objstore.node.site import with_site_follower
 from objstore.runtime.disk.devices import is_exhausted
+from objstore.runtime.disk.features import ESSENTIAL
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import current, detach, lock
 from objstore.runtime.process.supervisor import CannotStart, Supervisor, SupervisorOptions
@@ -355,8 +357,16 @@ def _move_addresses(directory: ClusterDirectory, arguments: argparse.Namespace) 
 
 
 def _check_drives(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> None:
-    """Takes replaced drives into use, and reports those in --drives that an existing cluster does not have."""
+    """Takes replaced drives into use, and reports unusable ones and those in --drives that the cluster does not have.
+
+    Raises CommandError if too few drives are usable.
+    """
     linked_drives.adopt_replacements(directory)
+    problems, are_too_few_left = unusable_drives(directory)
+    if are_too_few_left:
+        raise CommandError(*problems, "the cluster is not started, because too few usable drives remain")
+    for problem in problems:
+        terminal.report_problem(f"warning: {problem}")
     known = linked_drives.links(directory).values()
     for path in arguments.drives or ():
         data = linked_drives.data_directory(path)
@@ -383,7 +393,7 @@ def _make_console(directory: ClusterDirectory, arguments: argparse.Namespace, te
 def _check_writable(directory: ClusterDirectory) -> None:
     try:
         if not is_exhausted(directory.root):  # A cluster serves reads without writing to its directory.
-            check_directory(directory.root, Fs())
+            check_directory(directory.root, Fs(), ESSENTIAL)
         directory.log.mkdir(exist_ok=True)
         directory.run.mkdir(mode=0o700, exist_ok=True)
     except InitError as error:

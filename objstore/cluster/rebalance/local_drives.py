@@ -23,7 +23,7 @@ from objstore.cluster.rebalance.messages import usage_of, usage_to_json
 from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.cluster.rebalance.usage import measure_usage
 from objstore.cluster.setup import drive_weights, linked_drives
-from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data, check_unused
+from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data, check_unused, engine_features
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.cluster.strict_json import Fields
@@ -34,6 +34,7 @@ from objstore.ring.identity.drive_label import DriveLabel, remove_labels
 from objstore.ring.identity.places import Places
 from objstore.ring.model import Ring
 from objstore.runtime.disk.devices import is_mounted, is_safe_name
+from objstore.runtime.disk.features import OF_NEW_PLACES
 from objstore.runtime.disk.fs import Fs
 
 
@@ -106,13 +107,12 @@ class LocalDrives:
             raise DriveError(f"{path}: is a symbolic link, which rsync does not follow; mount the drive there")
         if not path.parent.is_dir() and self.directory.nodes not in path.parents:
             raise DriveError(f"{path.parent}: the directory does not exist; create it, or mount the drive at {path}")
+        cluster = load_cluster(server.swift_dir)
         try:
-            check_directory(path, Fs())
+            check_directory(path, Fs(), (*OF_NEW_PLACES, *engine_features(cluster.policies)))
         except InitError as error:
             raise DriveError(str(error)) from None
-        check_data(
-            NodeDrives(path.parent, (drive,), server.settings.mount_check), load_cluster(server.swift_dir).secrets
-        )
+        check_data(NodeDrives(path.parent, (drive,), server.settings.mount_check), cluster.secrets)
         check_unused(path, partial(_is_in_use, places, may_have_data))
         if self.left_on([drive]) and not may_have_data:
             raise DriveError(

@@ -8,7 +8,7 @@ cluster is changed.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,8 +16,10 @@ from objstore.cluster.local.drive_data import sample_files
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
+from objstore.core.policy import Policy
 from objstore.ring.identity.drive_label import COPY_PATH, DriveLabel, foreign_label, read_labels
 from objstore.runtime.disk.devices import is_safe_name
+from objstore.runtime.disk.features import OF_PACKED_ENGINE, Feature
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.identity import cluster_id
 
@@ -79,6 +81,11 @@ def prepare_drives(paths: Sequence[Path], fs: Fs) -> NodeDrives:
         bare = root / names[mounted.index(False)]
         raise DriveError(f"{bare}: nothing is mounted there, although other drives are mount points; mount it first")
     return NodeDrives(root, names, all(mounted))
+
+
+def engine_features(policies: Iterable[Policy]) -> tuple[Feature, ...]:
+    """Returns the features of a file system that the engines of these policies need."""
+    return OF_PACKED_ENGINE if any(policy.has_packed_objects for policy in policies) else ()
 
 
 def check_data(drives: NodeDrives, secrets: HashSecrets) -> None:

@@ -7,11 +7,10 @@ complete cluster or none. An existing cluster is never overwritten.
 from __future__ import annotations
 
 import base64
-import errno
 import os
 import secrets
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -34,6 +33,7 @@ from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.erasure.library import unavailable_reason
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.disk.devices import LINKED_DATA
+from objstore.runtime.disk.features import OF_NEW_PLACES, OF_PACKED_ENGINE, Feature, missing_feature
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.net.listen import format_address, is_free, listen
@@ -104,6 +104,9 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, fs: Fs) -> Admin:
     assert not directory.exists, "never overwrite a cluster"
     check_directory(directory.root, fs)
     check_plan(plan)
+    if any((policy.engine or plan.engine) == PACKED_ENGINE for policy in plan.all_policies):
+        for place in [data for _, data in plan.drives] or [directory.root]:
+            check_directory(place, fs, OF_PACKED_ENGINE)
     admin = first_admin()
     draft = directory.root / ".init"
     shutil.rmtree(draft, ignore_errors=True)
@@ -133,27 +136,16 @@ def first_admin() -> Admin:
     return Admin("admin", "admin", random_key(_KEY_BYTES))
 
 
-def check_directory(root: Path, fs: Fs) -> None:
-    """Creates a directory if necessary, and checks that it is writable and supports extended attributes. Raises
-    InitError."""
+def check_directory(root: Path, fs: Fs, features: Iterable[Feature] = OF_NEW_PLACES) -> None:
+    """Creates a directory if necessary, and checks that it is writable and has these features. Raises InitError."""
     check_not_minios(root)
     try:
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
-        fd, path = fs.open_temporary(str(root), prefix=".check.")
+        problem = missing_feature(root, features, fs)
     except OSError as error:
         raise InitError(f"{root}: is not a writable directory ({error.strerror})") from None
-    try:
-        fs.set_attributes(fd, {"objstore.check": b"1"})
-    except OSError as error:
-        if error.errno not in (errno.EOPNOTSUPP, errno.ENOSYS, errno.EPERM, errno.EINVAL):
-            raise
-        raise InitError(
-            f"{root}: this file system does not support user extended attributes; use one that does (ext4, xfs, or "
-            "tmpfs from Linux 6.6)"
-        ) from None
-    finally:
-        os.close(fd)
-        fs.unlink(path)
+    if problem:
+        raise InitError(problem)
 
 
 def check_not_minios(path: Path) -> None:
