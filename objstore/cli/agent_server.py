@@ -18,8 +18,8 @@ from objstore.cli.cluster.arguments import directory_of
 from objstore.cli.main import run_command
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
-from objstore.cluster.setup.secret_files import repair_modes
 from objstore.node import agent
+from objstore.node.secret_files import repair_modes
 from objstore.runtime.process import current
 from objstore.runtime.process.supervisor import CannotStart, Supervisor, SupervisorOptions
 from objstore.runtime.process.worker import Program

@@ -102,6 +102,11 @@ def sample_timestamps(drive: Path, count: int) -> Iterator[tuple[str, Timestamp]
         yield from inspector.sample_timestamps(drive, count)
 
 
+def object_files(drive: Path) -> Iterator[Path]:
+    """Yields the files of all policies whose metadata is in extended attributes. Both engines write such files."""
+    return _FILES.object_files(drive)
+
+
 def location(policy_index: int, partition: int, hash_hex: str) -> str:
     """Returns the directory, relative to a drive, of an object in the file engine's format. It does not block.
 

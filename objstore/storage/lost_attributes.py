@@ -7,7 +7,7 @@ from itertools import islice
 from pathlib import Path
 
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.inspection import FileInspector
+from objstore.storage.inspection import object_files
 
 _EXAMINED_MAX = 64
 """If this many object files in a row have no attributes, the others are not examined."""
@@ -20,7 +20,7 @@ def stripped_file(drive: Path) -> Path | None:
     One file that has any refutes that. A drive without object files has lost nothing that it needs. Raises OSError.
     """
     stripped = []
-    for file in islice(FileInspector().object_files(drive), _EXAMINED_MAX):
+    for file in islice(object_files(drive), _EXAMINED_MAX):
         if _has_attributes(file):
             return None
         stripped.append(file)

@@ -28,7 +28,6 @@ from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.setup import addresses, console_file, linked_drives
 from objstore.cluster.setup.init import InitError, check_directory
-from objstore.cluster.setup.secret_files import repair_modes
 from objstore.cluster.state.members import MembersError
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import IniEntry
@@ -45,6 +44,7 @@ from objstore.node import (
 )
 from objstore.node.checks import check_cluster_directory
 from objstore.node.drive_checks import unusable_drives
+from objstore.node.secret_files import repair_modes
 from objstore.node.serve import programs
 from objstore.node.site import with_site_follower
 from objstore.runtime.disk.devices import is_exhausted

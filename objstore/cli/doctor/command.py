@@ -34,11 +34,11 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.preflight import erasure_problems, ring_problems, secret_problems
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server, scan_server
-from objstore.cluster.setup.secret_files import secret_files
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.node.checks import check_cluster_directory
 from objstore.node.keymaster_check import keymaster_problems
+from objstore.node.secret_files import secret_files
 from objstore.runtime.process import control
 
 EXAMPLE = """\

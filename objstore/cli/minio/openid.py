@@ -21,7 +21,7 @@ from objstore.cli.minio.variables import MinioVariables
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.account import Account
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.setup.secret_files import OPENID_SECRET_FILE
+from objstore.node.secret_files import OPENID_SECRET_FILE
 from objstore.s3.iam.openid import provider_name
 
 _FAMILY = "MINIO_IDENTITY_OPENID"

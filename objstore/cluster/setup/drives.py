@@ -19,7 +19,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policy
 from objstore.ring.identity.drive_label import COPY_PATH, DriveLabel, foreign_label, read_labels
 from objstore.runtime.disk.devices import is_safe_name
-from objstore.runtime.disk.features import OF_PACKED_ENGINE, Feature
+from objstore.runtime.disk.features import OF_PACKED_ENGINE, FileSystemFeature
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.identity import cluster_id
 
@@ -83,7 +83,7 @@ def prepare_drives(paths: Sequence[Path], fs: Fs) -> NodeDrives:
     return NodeDrives(root, names, all(mounted))
 
 
-def engine_features(policies: Iterable[Policy]) -> tuple[Feature, ...]:
+def engine_features(policies: Iterable[Policy]) -> tuple[FileSystemFeature, ...]:
     """Returns the features of a file system that the engines of these policies need."""
     return OF_PACKED_ENGINE if any(policy.has_packed_objects for policy in policies) else ()
 

@@ -33,7 +33,7 @@ from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.erasure.library import unavailable_reason
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.disk.devices import LINKED_DATA
-from objstore.runtime.disk.features import OF_NEW_PLACES, OF_PACKED_ENGINE, Feature, missing_feature
+from objstore.runtime.disk.features import OF_NEW_PLACES, OF_PACKED_ENGINE, FileSystemFeature, missing_feature
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.net.listen import format_address, is_free, listen
@@ -136,7 +136,7 @@ def first_admin() -> Admin:
     return Admin("admin", "admin", random_key(_KEY_BYTES))
 
 
-def check_directory(root: Path, fs: Fs, features: Iterable[Feature] = OF_NEW_PLACES) -> None:
+def check_directory(root: Path, fs: Fs, features: Iterable[FileSystemFeature] = OF_NEW_PLACES) -> None:
     """Creates a directory if necessary, and checks that it is writable and has these features. Raises InitError."""
     check_not_minios(root)
     try:

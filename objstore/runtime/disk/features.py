@@ -24,7 +24,7 @@ _UNSUPPORTED = frozenset(
 _USUAL = "use one that does (ext4, xfs, or tmpfs from Linux 6.6)"
 
 
-class Feature(NamedTuple):
+class FileSystemFeature(NamedTuple):
     """attempt: Uses the feature, given the descriptor and the path of a new file, and an unused path beside it."""
 
     name: str
@@ -43,12 +43,16 @@ def _lock(fs: Fs, fd: int, path: str, unused: str) -> None:
     fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)  # SQLite uses this other kind of lock.
 
 
-ATTRIBUTES = Feature("user extended attributes", lambda fs, fd, *_: fs.set_attributes(fd, {"objstore.check": b"1"}))
-HARD_LINKS = Feature("hard links", lambda fs, _, path, unused: fs.link_name(path, unused))
-SYMBOLIC_LINKS = Feature("symbolic links", lambda fs, _, path, unused: fs.replace_symlink(path, unused))
-LOCKS = Feature("file locks", _lock)
-MODES = Feature("chmod", lambda _, fd, *__: os.fchmod(fd, 0o600), "mount it so that chmod succeeds, or is ignored")
-SHARED_MAPPINGS = Feature(
+ATTRIBUTES = FileSystemFeature(
+    "user extended attributes", lambda fs, fd, *_: fs.set_attributes(fd, {"objstore.check": b"1"})
+)
+HARD_LINKS = FileSystemFeature("hard links", lambda fs, _, path, unused: fs.link_name(path, unused))
+SYMBOLIC_LINKS = FileSystemFeature("symbolic links", lambda fs, _, path, unused: fs.replace_symlink(path, unused))
+LOCKS = FileSystemFeature("file locks", _lock)
+MODES = FileSystemFeature(
+    "chmod", lambda _, fd, *__: os.fchmod(fd, 0o600), "mount it so that chmod succeeds, or is ignored"
+)
+SHARED_MAPPINGS = FileSystemFeature(
     "shared memory maps of files (mmap)",
     _map,
     "mount mergerfs with cache.files=auto-full and without direct_io, or give objstore the drives below it",
@@ -61,7 +65,7 @@ OF_PACKED_ENGINE = (HARD_LINKS, SHARED_MAPPINGS)
 """The head of a log has a second name, and the processes that use its index share SQLite's WAL index."""
 
 
-def missing_feature(directory: Path, features: Iterable[Feature], fs: Fs) -> str:
+def missing_feature(directory: Path, features: Iterable[FileSystemFeature], fs: Fs) -> str:
     """Returns "cause; next step" for the first feature that a directory lacks, or "".
 
     Raises OSError if the directory cannot be written.

@@ -25,10 +25,10 @@ from objstore.cli.terminal import CommandError
 from objstore.client.account import Account
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.setup.secret_files import DECLARED_FILE
 from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.core.errors import DomainError
 from objstore.core.events.targets import EventTarget
+from objstore.node.secret_files import DECLARED_FILE
 from objstore.runtime.disk.fs import Fs
 
 _LOCAL_SECRET = "console.openid_client_secret_file"
