@@ -8,6 +8,7 @@ from functools import partial
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.database_auditor import AccountAuditorSettings, ContainerAuditorSettings, DatabaseAuditor
 from objstore.daemon.database_formats import FormatUpkeep
+from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.database import DatabaseKind, Databases
 from objstore.inventory.audits import has_peers
 from objstore.inventory.formats import PeerConfirmation
@@ -20,7 +21,9 @@ def auditor_of(
     confirmation = PeerConfirmation.of(context.cluster, kind.server)
     return DatabaseAuditor(
         context.name,
-        Databases(kind, logger, stored_format=context.cluster.stored_format),
+        Databases(
+            kind, logger, idle_connections=IDLE_CONNECTIONS_PER_PASS, stored_format=context.cluster.stored_format
+        ),
         context.devices,
         logger,
         verify_s=context.settings.verify_s,

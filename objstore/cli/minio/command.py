@@ -7,6 +7,7 @@ import os
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from objstore.cli.cluster import init, up
@@ -123,7 +124,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     options.replaces_minio = True
 
     declaration = settings.declaration_of(variables)
-    declaration.prepare = place.record if place else None
+    declaration.prepare = partial(place.record, warn) if place else None
     if place and "encryption.encrypt" in declaration.settings:
         warn("warning: the drives also hold the key of the encrypted objects; keep it on another volume with --dir")
     openid.declare(variables, declaration, warn)
@@ -202,7 +203,7 @@ def _certificates(arguments: argparse.Namespace, environ: Mapping[str, str], war
         return {}
     folder = Path(arguments.certs_dir or Path(arguments.config_dir or "~/.minio", "certs")).expanduser()
     certificate, key = folder / "public.crt", folder / "private.key"
-    if any(folder.glob("CAs/*")) or any(folder.glob("*/public.crt")):
+    if os.path.isdir(folder) and (any(folder.glob("CAs/*")) or any(folder.glob("*/public.crt"))):
         warn(f"warning: the folders in {folder} are not read; put the authorities to trust in $SSL_CERT_FILE")
     if os.path.lexists(certificate) or os.path.lexists(key):
         return {"OBJSTORE_TLS_CERT": str(certificate), "OBJSTORE_TLS_KEY": str(key)}
