@@ -25,6 +25,7 @@ from objstore.http.transport.tls import TlsStream
 from objstore.http.wsgi.environ import IS_STOPPING, Environ, Recorder, WSGIApp
 from objstore.runtime import green
 from objstore.runtime.concurrency.watch import compact
+from objstore.runtime.net.listen import unmapped
 from objstore.runtime.process.current import release_memory
 from objstore.runtime.shared_memory.connection_shares import DEFER_S, ConnectionShare
 
@@ -171,7 +172,7 @@ class Server:
             self._evict_oldest()
             self._pause_for(_ACCEPT_PAUSE_S)
             return
-        if self._admits is not None and isinstance(address, tuple) and not self._admits(address[0]):
+        if self._admits is not None and isinstance(address, tuple) and not self._admits(unmapped(address[0])):
             os.close(fd)
             return
         connected = _socket.socket(self._listener.family, self._listener.type, self._listener.proto, fd)
@@ -187,7 +188,7 @@ class Server:
         connection.park()
 
     def _connection(self, connected: _socket.socket, address: Any) -> ServerConnection:
-        client = (address[0], str(address[1])) if isinstance(address, tuple) else ("", "")
+        client = (unmapped(address[0]), str(address[1])) if isinstance(address, tuple) else ("", "")
         plain = PlainStream(connected)
         stream = plain if self._tls is None else TlsStream(plain, self._tls)
         gate = None if self._admission is None else ConnectionGate(self._admission, plain, client[0])

@@ -12,6 +12,7 @@ import socket
 
 Address = tuple[str, int]
 BACKLOG = 4096
+_MAPPED = "::ffff:"
 
 
 class CannotListen(Exception):
@@ -24,9 +25,14 @@ class CannotListen(Exception):
         super().__init__(f"{format_address(address)}: {self.reason}")
 
 
-def listen(address: Address, backlog: int = BACKLOG) -> socket.socket:
-    """Returns a non-blocking TCP socket that listens on an address. Raises CannotListen."""
+def listen(address: Address, backlog: int = BACKLOG, *, is_dual_stack: bool = False) -> socket.socket:
+    """Returns a non-blocking TCP socket that listens on an address. Raises CannotListen.
+
+    is_dual_stack: A wildcard address accepts both IPv4 and IPv6, unless the host has no IPv6. See unmapped().
+    """
     host, port = address
+    is_dual_stack = is_dual_stack and host in ("0.0.0.0", "::") and socket.has_dualstack_ipv6()
+    host = "::" if is_dual_stack else host
     try:
         family = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)[0][0]
     except socket.gaierror as error:
@@ -35,7 +41,7 @@ def listen(address: Address, backlog: int = BACKLOG) -> socket.socket:
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if family == socket.AF_INET6:
-            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, not is_dual_stack)
         sock.bind((host, port))
         sock.listen(backlog)
         sock.setblocking(False)
@@ -43,6 +49,11 @@ def listen(address: Address, backlog: int = BACKLOG) -> socket.socket:
         sock.close()
         raise CannotListen(address, error) from None
     return sock
+
+
+def unmapped(ip: str) -> str:
+    """Returns a peer's address as policies and lists name it. A dual-stack socket reports IPv4 as ::ffff:a.b.c.d."""
+    return ip.removeprefix(_MAPPED) if "." in ip else ip
 
 
 def is_free(address: Address) -> bool:

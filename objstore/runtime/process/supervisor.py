@@ -267,7 +267,7 @@ class Supervisor:
         for address in sorted(needed - self._sockets.keys()):
             program = next(part for each in programs for part in each.parts or (each,) if address in part.addresses)
             try:
-                opened[address] = listen(address, program.backlog)
+                opened[address] = listen(address, program.backlog, is_dual_stack=program.is_dual_stack)
             except CannotListen as error:
                 origin = program.origin
                 lines.append(f"{origin}: cannot listen on {error}" if origin else f"cannot listen on {error}")

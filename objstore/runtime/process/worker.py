@@ -34,6 +34,7 @@ class Program:
     addresses: The addresses that the child listens on.
     origin: The setting that the addresses came from, for error messages.
     backlog: The number of connections that may wait to be accepted on each address.
+    is_dual_stack: Whether a wildcard address accepts both IPv4 and IPv6.
     runs_once: The program is a task, which is not restarted after it has succeeded.
     parts: The programs that share this process (combined.py), if there are several. They may belong to other nodes.
     grace_s: How long its requests may take to finish when it is stopped, or None for the supervisor's default.
@@ -48,6 +49,7 @@ class Program:
     addresses: tuple[Address, ...] = ()
     origin: str = ""
     backlog: int = BACKLOG
+    is_dual_stack: bool = False
     runs_once: bool = False
     parts: tuple[Program, ...] = ()
     grace_s: float | None = None
