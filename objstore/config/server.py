@@ -72,6 +72,12 @@ class ServerSettings(PrioritySettings, StatsdSettings):
     """Settings of the server process. Settings of the filters and the application may also be given here."""
 
     bind_ip: str = setting("0.0.0.0", text, "The address to listen on.")
+    dual_stack: bool = setting(
+        "no",
+        boolean,
+        "Proxy and console: accept both IPv4 and IPv6 if bind_ip is 0.0.0.0 or ::. `objstore server` sets it. A change "
+        "needs a restart.",
+    )
     bind_port: int = setting(
         "0",
         number(0, 65535),
@@ -127,6 +133,12 @@ class ServerSettings(PrioritySettings, StatsdSettings):
         "", text, "The TLS certificate (chain) in PEM, reloaded when it changes. It requires key_file."
     )
     key_file: str = setting("", text, "The private key of cert_file.")
+    cert_dir: str = setting(
+        "",
+        text,
+        "A folder whose subfolders each have a public.crt and a private.key. A client gets such a certificate if it "
+        "requests one of its names, and cert_file lacks that name.",
+    )
     log_level: str = setting(
         "INFO", choice("debug", "info", "warning", "error", "critical"), "The least severe level that is logged."
     )

@@ -110,6 +110,7 @@ def programs(
                     addresses=(server.address,),
                     origin=server.origin,
                     backlog=server.settings.backlog,
+                    is_dual_stack=server.settings.dual_stack and server.role in CLIENT_FACING_ROLES,
                     grace_s=server.settings.graceful_timeout,
                     serves_clients=server.role in CLIENT_FACING_ROLES,
                 )
@@ -181,7 +182,7 @@ def serve(
         green.spawn(_keep_history, history, counts)
     if tls is not None:
         renews = server.role == "proxy-server" and worker.program.index == 0
-        green.spawn(certificates.keep_current, server, tls, renews=renews)
+        green.spawn(certificates.keep_current, server, certificates.reloader_for(server, tls), renews=renews)
     spawn_watchdog()
     green.sleep(0)
     _log.info(

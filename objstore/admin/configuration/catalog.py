@@ -30,8 +30,9 @@ from objstore.core.errors import DomainError
 SHARED_KEYS = tuple(key for key, (_, readers) in AGREED.items() if len(readers) > 1)
 _OF_ONE_NODE = frozenset(
     """
-    bind_ip bind_port swift_dir user devices mount_check recon_cache_path log_file cert_file key_file proxy_conf
-    cluster_directory keymaster_config_path pending_path rsync_module combine_servers combine_daemons share_processes
+    bind_ip bind_port swift_dir user devices mount_check recon_cache_path log_file cert_file key_file cert_dir
+    proxy_conf cluster_directory keymaster_config_path pending_path rsync_module combine_servers combine_daemons
+    share_processes
     """.split()
 )
 _OTHER_WAYS = {

@@ -10,7 +10,24 @@ from __future__ import annotations
 import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from tempfile import NamedTemporaryFile
+
+_further_authorities = ""
+
+
+def trust_also(authorities: str) -> None:
+    """Sets the certificates in PEM format that this process and its children trust besides those of the system."""
+    global _further_authorities
+    _further_authorities = authorities
+
+
+def default_authorities() -> str:
+    """Returns all authorities for a library that builds its own context, or "" if those of the system suffice."""
+    if not _further_authorities:
+        return ""
+    system = ssl.get_default_verify_paths().cafile
+    return f"{Path(system).read_text('ascii', 'ignore') if system else ''}\n{_further_authorities}"
 
 
 def client_context(
@@ -18,13 +35,15 @@ def client_context(
 ) -> ssl.SSLContext:
     """Returns a context for TLS 1.2 and later that verifies the server's certificate chain and host name.
 
-    ca_file: The trusted authorities in PEM format, or None for those of the system.
+    ca_file: The trusted authorities in PEM format, or None for those of the system and of trust_also().
     is_insecure: Disables verification, for tests and closed networks.
     cert_file, key_file: The client's own certificate and its key. The key may be in cert_file.
 
     Raises OSError, including ssl.SSLError, if a file cannot be used.
     """
     context = ssl.create_default_context(cafile=ca_file)
+    if ca_file is None and _further_authorities:
+        context.load_verify_locations(cadata=_further_authorities)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     # Python 3.13 sets both flags, earlier versions neither.
     # STRICT refuses the certificates of most private authorities (no Authority Key Identifier, basicConstraints not

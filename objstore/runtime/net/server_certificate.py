@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 import ipaddress
+import os
+import re
 import ssl
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
+
+CERTIFICATE_FILE, KEY_FILE, AUTHORITIES_FOLDER = "public.crt", "private.key", "CAs"
+"""The names in MinIO's folder of certificates."""
+PASSWORD_VARIABLE = "MINIO_CERT_PASSWD"
+"""The password of encrypted keys. It is no setting, so that it is never stored beside them."""
+_PEM = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 
 
 class UnusableCertificate(Exception):
@@ -64,13 +72,39 @@ def certificate_names(path: str) -> tuple[str, ...]:
         return ()
 
 
+def certificates_in(path: str | Path) -> list[str]:
+    """Returns each certificate of a PEM file, without any other text in it. Raises UnusableCertificate."""
+    found = _PEM.findall(_content(path).decode("ascii", "replace"))
+    try:
+        # OpenSSL checks them, because it accepts old authorities that the package cryptography refuses.
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata="\n".join(found))
+    except (OSError, ValueError):
+        raise UnusableCertificate(f"{path}: expected a certificate in PEM format (BEGIN CERTIFICATE)") from None
+    return [f"{each}\n" for each in found]
+
+
+def pairs_below(folder: str) -> list[tuple[str, str]]:
+    """Returns the certificate file and the key file of each subfolder that has both."""
+    folders = [each for each in entries_of(Path(folder)) if each.name != AUTHORITIES_FOLDER] if folder else []
+    pairs = [(str(each / CERTIFICATE_FILE), str(each / KEY_FILE)) for each in folders]
+    return [pair for pair in pairs if all(map(os.path.isfile, pair))]
+
+
+def entries_of(folder: Path) -> list[Path]:
+    """Returns the sorted entries of a folder, if it is readable, without the ..data folders of a Kubernetes volume."""
+    try:
+        return sorted(each for each in folder.iterdir() if not each.name.startswith(".."))
+    except OSError:
+        return []
+
+
 def load_pair(cert_file: str, key_file: str) -> ssl.SSLContext:
     """Returns a server context for TLS 1.2 and later. Raises UnusableCertificate."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
         # Without a password, OpenSSL would prompt for one on the terminal.
-        context.load_cert_chain(cert_file, key_file, password="")
+        context.load_cert_chain(cert_file, key_file, password=os.fsencode(os.environ.get(PASSWORD_VARIABLE, "")))
     except OSError as error:
         raise UnusableCertificate(_cause(cert_file, key_file, error)) from None
     return context
@@ -82,6 +116,8 @@ def _cause(cert_file: str, key_file: str, error: OSError) -> str:
     key = _content(key_file)
     if b"PRIVATE KEY-----" not in key:
         return f"{key_file}: expected a private key in PEM format (BEGIN PRIVATE KEY)"
+    if b"ENCRYPTED" in key and os.environ.get(PASSWORD_VARIABLE):
+        return f"{key_file}: {PASSWORD_VARIABLE} does not decrypt the key, or the key does not belong to {cert_file}"
     if b"ENCRYPTED" in key:
         return f"{key_file}: the key is encrypted; decrypt it with: openssl pkey -in OLD -out NEW"
     if getattr(error, "reason", "") in ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):

@@ -19,7 +19,7 @@ from objstore.container.passes.notify.senders.interface import (
     SendFailure,
     all_or_none,
 )
-from objstore.runtime.net.client_tls import authorities_file
+from objstore.runtime.net.client_tls import authorities_file, default_authorities
 
 _PORT, _TLS_PORT = 5672, 5671
 _PERSISTENT = 2
@@ -58,7 +58,7 @@ class AmqpSender:
     def _connect(self) -> None:
         address, timeout_s = self._address, self._timeout_s
         port = "" if address.parts.port else f":{_TLS_PORT if address.is_tls else _PORT}"
-        with authorities_file(address.authorities) as path:
+        with authorities_file(address.authorities or default_authorities()) as path:
             tls = {"server_hostname": address.parts.hostname, "cert_reqs": ssl.CERT_REQUIRED, "ca_certs": path}
             self._connection = Connection(
                 address.hosts + port,

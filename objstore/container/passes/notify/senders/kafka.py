@@ -11,6 +11,7 @@ from confluent_kafka import KafkaException, Producer
 
 from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.container.passes.notify.senders.interface import EventMessage, SendFailure
+from objstore.runtime.net.client_tls import default_authorities
 
 _SILENT = logging.Logger("kafka", logging.CRITICAL + 1)
 """The library would write every failed connection to standard error. The daemon reports failures itself."""
@@ -64,8 +65,8 @@ class KafkaSender:
         if address.user:
             configuration["sasl.mechanism"] = address.options.get("mechanism", "PLAIN").upper()
             configuration |= {"sasl.username": address.user, "sasl.password": address.secret}
-        if address.authorities:
-            configuration["ssl.ca.pem"] = address.authorities
+        if authorities := address.authorities or (address.is_tls and default_authorities()):
+            configuration["ssl.ca.pem"] = authorities
         return configuration
 
     def _note_error(self, error: Any) -> None:
