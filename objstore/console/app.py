@@ -18,6 +18,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import cast
+from urllib.parse import urlsplit
 
 from objstore import __version__
 from objstore.admin import journal
@@ -100,6 +101,7 @@ class ConsoleApp:
         self._pace = MoveRateEstimator(monotonic)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        environ["PATH_INFO"] = _without_base(environ["PATH_INFO"], self._pages.base_path)
         request = request_of(environ)
         try:
             if self._forwarder is not None and self._forwarder.handles(environ["PATH_INFO"]):
@@ -271,6 +273,12 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
 _WITH_NAMES = {path.rpartition("/")[0]: path for _, path in ADMINISTRATION if path.rpartition("/")[2].isupper()}
 
 
+def _without_base(path: str, base_path: str) -> str:
+    """Removes the console's path at a gateway, unless the gateway has done so or the client came directly."""
+    is_own = ProxyForwarder.handles(path) or path.startswith("/api/v1/")
+    return path if is_own or not f"{path}/".startswith(f"{base_path}/") else path.removeprefix(base_path) or "/"
+
+
 def _route(wsgi_path: str) -> tuple[str, str]:
     """Returns the path as it appears in the route tables, and the text that matched its last segment."""
     for prefix, path in _WITH_NAMES.items():
@@ -314,7 +322,8 @@ def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ConsoleApp
     callers, keystone = ConsoleAuthenticator(proxy.ini), KeystoneLogin.of_proxy(proxy.ini)
     openid = configured_login(settings, proxy)
     recorder = recorder_beside(proxy)
-    return ConsoleApp(PageFiles.of_package(), endpoint, callers, keystone, directory, forwarder, openid, recorder)
+    pages = PageFiles.of_package(urlsplit(settings.public_url).path)
+    return ConsoleApp(pages, endpoint, callers, keystone, directory, forwarder, openid, recorder)
 
 
 def _proxy_conf(settings: ConsoleSettings, global_conf: Mapping[str, str]) -> Path:

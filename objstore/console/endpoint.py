@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from functools import partial
 
 from objstore.config.settings import SettingType
 from objstore.core.errors import BadRequest
@@ -12,6 +13,8 @@ _HOST = re.compile(r"(?P<name>[A-Za-z0-9](?:[A-Za-z0-9._-]{0,252})|\[[0-9A-Fa-f:
 """The host becomes part of a Content-Security-Policy header, so it must contain no character that ends a token
 there."""
 _URL = re.compile(rf"https?://{_HOST.pattern}/?")
+_PAGE_URL = re.compile(rf"https?://{_HOST.pattern}(/(?!\.\.?(/|$))[A-Za-z0-9._~-]+){{0,16}}/?")
+"""The path becomes part of the front page's markup."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,10 +36,13 @@ class Endpoint:
         return f"{self.scheme}://{found['name']}:{self.port}"
 
 
-def _url(text: str) -> str:
-    if text and not _URL.fullmatch(text):
+def _url(pattern: re.Pattern[str], text: str) -> str:
+    if text and not pattern.fullmatch(text):
         raise ValueError("")
     return text.rstrip("/")
 
 
-url = SettingType(_url, "an http:// or https:// URL with a host and an optional port")
+url = SettingType(partial(_url, _URL), "an http:// or https:// URL with a host and an optional port")
+page_url = SettingType(
+    partial(_url, _PAGE_URL), "an http:// or https:// URL with an optional path of letters, digits and . _ ~ -"
+)

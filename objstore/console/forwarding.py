@@ -12,7 +12,7 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from objstore.cluster.local.servers import ServerFile
 from objstore.console.api.request import ConsoleRefused
@@ -25,6 +25,9 @@ from objstore.runtime.net.listen import format_address
 VIA = ("Via", "1.1 objstore-console")
 """This header keeps the proxy from taking a request for that of a local operator."""
 _PATHS, _STORAGE_PREFIX = ("/auth/v1.0", "/info"), "/v1/"
+_ESCAPED = "/escaped"
+"""Precedes a path whose last segment is encoded twice. A gateway that rewrites paths merges slashes and resolves dot
+segments, so that a request for a//b or a/../b would otherwise act on another object."""
 _PROBES = {
     "/minio/index.html": "/minio/health/live",
     **{path: path for path in (f"/minio/health/{name}" for name in ("live", "ready", "cluster", "cluster/read"))},
@@ -71,14 +74,13 @@ class ProxyForwarder:
 
     @staticmethod
     def handles(path: str) -> bool:
-        return path in _PATHS or path in _PROBES or path.startswith(_STORAGE_PREFIX)
+        return path in _PATHS or path in _PROBES or path.removeprefix(_ESCAPED).startswith(_STORAGE_PREFIX)
 
     def forward(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         """Responds as a WSGI application. Raises ConsoleRefused, or the error of reading the request's body."""
         if "HTTP_TRANSFER_ENCODING" in environ:
             raise ConsoleRefused(HTTPStatus.LENGTH_REQUIRED, "expected Content-Length; send streams to the proxy")
-        requested: str = environ["PATH_INFO"]
-        path = quote(_PROBES.get(requested, requested), encoding="latin-1")
+        path = quote(_proxy_path(environ["PATH_INFO"]), encoding="latin-1")
         query = quote(environ.get("QUERY_STRING", ""), safe="%&=+/:,;@", encoding="latin-1")
         length = int(environ.get("CONTENT_LENGTH") or 0)
         body = iter(lambda: environ["wsgi.input"].read(_BLOCK_BYTES), b"") if length else b""
@@ -112,6 +114,13 @@ class _ForwardedBody:
 
     def close(self) -> None:
         self._response.close()
+
+
+def _proxy_path(requested: str) -> str:
+    if not requested.startswith(_ESCAPED):
+        return _PROBES.get(requested, requested)
+    account, _, name = requested.removeprefix(_ESCAPED).rpartition("/")
+    return f"{account}/{unquote(name, encoding='latin-1')}"
 
 
 def _request_headers(environ: Environ) -> Iterator[tuple[str, str]]:

@@ -4,6 +4,8 @@ The front page refers to the other files under a directory that is named after a
 
     /                    revalidated on every load
     /<digest>/main.js    cached forever; each release has its own digest, so scripts of two releases never mix
+
+The scripts derive the console's address from their own, so the pages also work below a gateway's path.
 """
 
 from __future__ import annotations
@@ -39,18 +41,22 @@ _POLICY = (
 
 
 class PageFiles:
-    def __init__(self, files: Mapping[str, bytes]) -> None:
-        """Prepares the responses for `files`, which is keyed by name. index.html is the front page."""
+    def __init__(self, files: Mapping[str, bytes], base_path: str = "") -> None:
+        """Prepares the responses for `files`, which is keyed by name. index.html is the front page.
+
+        base_path: The console's path at a gateway. If it is "", the front page's references are relative.
+        """
+        self.base_path = base_path
         digest = hashlib.sha256(b"".join(name.encode() + files[name] for name in sorted(files))).hexdigest()[:16]
-        front = _NAMED.sub(rf'\1="/{digest}/\2"', files[_FRONT_FILE].decode()).encode()
+        front = _NAMED.sub(rf'\1="{base_path or "."}/{digest}/\2"', files[_FRONT_FILE].decode()).encode()
         self._files = {_FRONT: _PageFile.of(_FRONT_FILE, front, _REVALIDATE)}
         for name, data in files.items():
             if name != _FRONT_FILE:
                 self._files[f"/{digest}/{name}"] = _PageFile.of(name, data, _IMMUTABLE)
 
     @classmethod
-    def of_package(cls) -> PageFiles:
-        return cls(dict(_files_in(resources.files(__package__).joinpath("pages"))))
+    def of_package(cls, base_path: str = "") -> PageFiles:
+        return cls(dict(_files_in(resources.files(__package__).joinpath("pages"))), base_path)
 
     def __contains__(self, path: str) -> bool:
         return path in self._files

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 
 from objstore.config.settings import Settings, SettingType, is_quoted, number, setting, text
-from objstore.console.endpoint import url
+from objstore.console.endpoint import page_url, url
 
 _ROLE_ARN = re.compile(r"arn:aws:iam::[\w+=.@-]+:role(/[\w+=.@-]+)+")
 
@@ -51,6 +51,12 @@ class ConsoleSettings(Settings):
         url,
         "The proxy's address in the shared links and the commands that the pages show. Unlike storage_endpoint, it "
         "does not change where the pages send their own requests.",
+    )
+    public_url: str = setting(
+        "",
+        page_url,
+        "The console's address behind a gateway, such as https://example.com/console. The console then also serves "
+        "below that path, so the gateway need not remove it.",
     )
     openid_client_id: str = setting(
         "",

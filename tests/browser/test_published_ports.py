@@ -44,13 +44,16 @@ def published(cluster, scheme="http"):
             server.shutdown()
 
 
-def uploads_and_downloads(person, tmp_path):
-    file = tmp_path / "größe 100%.bin"
-    file.write_bytes(os.urandom(5_000_000))
+def creates_bucket(person):
     person.presses("New bucket")
     person.keys_in("published")
     person.sees("aws s3 mb s3://published --endpoint-url ENDPOINT")
     person.hits("ENTER")
+
+
+def uploads_and_downloads(person, tmp_path):
+    file = tmp_path / "größe 100%.bin"
+    file.write_bytes(os.urandom(5_000_000))
     person.follows("published")
     person.sees("New folder")
     person.chooses([file])
@@ -58,6 +61,7 @@ def uploads_and_downloads(person, tmp_path):
     person.presses("Download")
     saved = person.downloads / file.name
     until(lambda: saved.exists() and saved.read_bytes() == file.read_bytes(), "the file is downloaded")
+    return file
 
 
 @pytest.mark.long
@@ -65,6 +69,7 @@ def test_uploads_downloads_and_links_work_through_a_published_port(cluster, pers
     with published(cluster) as url:
         person.opens(url)
         person.logs_in(user, KEY)
+        creates_bucket(person)
         uploads_and_downloads(person, tmp_path)
         person.presses("Share")
         link = "return document.querySelector('dialog input[readonly]')?.value"
@@ -86,6 +91,7 @@ def test_the_owners_s3_key_shows_buckets_and_cluster_over_self_signed_https(pers
         person.follows("Overview")
         person.sees("1 of 1 node and 1 of 1 drive online")
         person.follows("Buckets")
+        creates_bucket(person)
         uploads_and_downloads(person, tmp_path)
 
 

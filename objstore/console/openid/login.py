@@ -26,7 +26,7 @@ from urllib.parse import quote, quote_plus, urlencode
 
 from objstore.cluster.strict_json import Fields
 from objstore.console.api.request import ConsoleRefused
-from objstore.console.endpoint import url as origin_type
+from objstore.console.endpoint import page_url
 from objstore.console.openid.roles import FORM_TYPE, ConsoleRoles
 from objstore.http.client.external import ServiceClient, ServiceError
 from objstore.http.client.service_url import parse_url
@@ -69,7 +69,7 @@ class OpenIdLogin:
         self._discovered_s = float("-inf")
 
     def begin(self, fields: Fields) -> Mapping[str, str]:
-        """Returns the `url` of the provider's login page, the `state` and the `verifier`, for a page at `origin`."""
+        """Returns the `url` of the provider's login page, the `state` and the `verifier`, for a console at `origin`."""
         state, verifier = secrets.token_urlsafe(), secrets.token_hex(_VERIFIER_BYTES)
         query = {
             "response_type": "code",
@@ -168,11 +168,11 @@ class OpenIdLogin:
 def _redirect_uri(fields: Fields) -> str:
     """Returns the console's front page. The provider accepts only an address that is registered for the client."""
     try:
-        origin = origin_type.parse(fields.text("origin"))
+        origin = page_url.parse(fields.text("origin"))
     except ValueError:
         origin = ""
     if not origin:
-        raise ConsoleRefused(HTTPStatus.BAD_REQUEST, f"origin: expected {origin_type.expected}")
+        raise ConsoleRefused(HTTPStatus.BAD_REQUEST, f"origin: expected {page_url.expected}")
     return f"{origin}/"
 
 

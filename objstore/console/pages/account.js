@@ -1,14 +1,14 @@
 // The session, and the client of the Swift API at the proxy's address.
 
 import { resellerPrefix } from "./account_names.js";
-import { RequestError, fetchOk } from "./requests.js";
+import { CONSOLE, RequestError, fetchOk } from "./requests.js";
 
 /**
  * A login session. The token is kept in sessionStorage, so it belongs to this tab and ends with it.
  * `storageUrl` is where the pages send requests, which may be the console. `endpoint` is the proxy's address for other
  * clients, or "" if it is unknown.
  *
- * @typedef {{user: string, token: string, storageUrl: string, endpoint?: string}} Session
+ * @typedef {{user: string, token: string, storageUrl: string, endpoint?: string, forwards?: boolean}} Session
  * @typedef {{endpoint: string, logins: string[], forwards?: boolean, is_port_mapped?: boolean}} StorageInfo
  */
 
@@ -39,6 +39,8 @@ const SESSION = "objstore.session";
 const PAGE_ROWS = 1000;
 const META = "x-object-meta-";
 const KEPT = ["cache-control", "content-disposition", "content-encoding", "content-language", "expires", "x-robots-tag"];
+/** Matches a name with an empty segment, a dot segment or a control character. */
+const CHANGED_BY_GATEWAYS = /\/\/|\/\.\.?(\/|$)|\p{Cc}/u;
 const LINK_S = 3600;
 
 /** @param {VersionRow} version */
@@ -59,7 +61,7 @@ export function forgetSession() {
  * @returns {Promise<StorageInfo>}
  */
 export async function storage() {
-    return (await fetchOk("/api/v1/storage")).json();
+    return (await fetchOk(`${CONSOLE}/api/v1/storage`)).json();
 }
 
 /**
@@ -72,10 +74,10 @@ export async function storage() {
 export async function logIn(user, key) {
     const info = await storage();
     const headers = { "X-Auth-User": wireText(user), "X-Auth-Key": wireText(key) };
-    const response = await fetchOk(`${originOf(info)}/auth/v1.0`, { headers }, { 401: "Incorrect user or key." });
+    const response = await fetchOk(`${rootOf(info)}/auth/v1.0`, { headers }, { 401: "Incorrect user or key." });
     const name = decodeURIComponent(response.headers.get("x-objstore-user") ?? "") || user;
     const url = response.headers.get("x-storage-url") ?? "";
-    return startSession(name, response.headers.get("x-auth-token") ?? "", info.forwards ? location.origin + new URL(url).pathname : url, info);
+    return startSession(name, response.headers.get("x-auth-token") ?? "", info.forwards ? CONSOLE + new URL(url).pathname : url, info);
 }
 
 /**
@@ -86,13 +88,13 @@ export async function logIn(user, key) {
  */
 export async function logInAtKeystone(who) {
     const info = await storage();
-    const { token, path } = await (await fetchOk("/api/v1/logins", { method: "POST", body: JSON.stringify(who) })).json();
-    return startSession(who.user, token, originOf(info) + path, info);
+    const { token, path } = await (await fetchOk(`${CONSOLE}/api/v1/logins`, { method: "POST", body: JSON.stringify(who) })).json();
+    return startSession(who.user, token, rootOf(info) + path, info);
 }
 
-/** Returns the origin to which the pages send their Swift API requests. @param {StorageInfo} info */
-export function originOf({ endpoint, forwards }) {
-    return forwards ? location.origin : endpoint;
+/** Returns the address to which the pages send their Swift API requests. @param {StorageInfo} info */
+export function rootOf({ endpoint, forwards }) {
+    return forwards ? CONSOLE : endpoint;
 }
 
 /**
@@ -104,7 +106,7 @@ export function originOf({ endpoint, forwards }) {
  */
 export function startSession(user, token, storageUrl, info) {
     const endpoint = !info.forwards ? new URL(storageUrl).origin : info.is_port_mapped ? "" : info.endpoint;
-    const session = { user, token, storageUrl, endpoint };
+    const session = { user, token, storageUrl, endpoint, forwards: info.forwards };
     sessionStorage.setItem(SESSION, JSON.stringify(session));
     return session;
 }
@@ -129,6 +131,16 @@ export class Account {
     /** The proxy's address for other clients, or "" if it is unknown. */
     get endpoint() {
         return this.session.endpoint ?? new URL(this.session.storageUrl).origin;
+    }
+
+    /** The address to which the pages send their Swift API requests. */
+    get #root() {
+        return this.session.forwards ? CONSOLE : new URL(this.session.storageUrl).origin;
+    }
+
+    /** The account's path in the Swift API, such as /v1/AUTH_test. */
+    get #path() {
+        return this.session.forwards ? this.session.storageUrl.slice(CONSOLE.length) : new URL(this.session.storageUrl).pathname;
     }
 
     /** The name without the reseller prefix, as in user names. */
@@ -225,7 +237,7 @@ export class Account {
      * @returns {Promise<{name: string, default?: boolean}[]>}
      */
     storagePolicies() {
-        return fetchOk(`${new URL(this.session.storageUrl).origin}/info`).then(async (response) => (await response.json()).swift.policies ?? []).catch(() => []);
+        return fetchOk(`${this.#root}/info`).then(async (response) => (await response.json()).swift.policies ?? []).catch(() => []);
     }
 
     /**
@@ -277,13 +289,14 @@ export class Account {
      * @param {string} container
      * @param {string} name
      * @param {number} [seconds]
+     * @param {string} [endpoint] as for urlOf()
      */
-    async link(container, name, seconds = LINK_S) {
+    async link(container, name, seconds = LINK_S, endpoint = "") {
         const key = await this.#signingKey(container);
-        const url = this.urlOf(`${container}/${name}`);
-        const path = `${decodeURIComponent(new URL(this.session.storageUrl).pathname)}/${container}/${name}`;
+        const url = this.urlOf(`${container}/${name}`, endpoint);
+        const path = `${decodeURIComponent(this.#path)}/${container}/${name}`;
         const body = JSON.stringify({ path, key, expires: Math.floor(Date.now() / 1000) + seconds });
-        const { query } = await (await fetchOk("/api/v1/links", { method: "POST", body })).json();
+        const { query } = await (await fetchOk(`${CONSOLE}/api/v1/links`, { method: "POST", body })).json();
         return `${url}?${query}`;
     }
 
@@ -418,17 +431,22 @@ export class Account {
 
     /**
      * Returns the URL of a container or object. Browsers remove a `..` segment and its predecessor however it is
-     * encoded, so a name with a dot segment is sent as one segment with encoded slashes.
+     * encoded, so a name with a dot segment is sent as one segment with encoded slashes. A gateway that rewrites
+     * the path would still turn such a name into another object's, so the console receives it encoded twice.
      *
      * @param {string} path CONTAINER or CONTAINER/OBJECT, not encoded, or "" for the account
+     * @param {string} [endpoint] the proxy's address, for a URL that the pages do not use themselves
      */
-    urlOf(path) {
+    urlOf(path, endpoint = "") {
         if (path === "") {
             return this.session.storageUrl;
         }
+        if (this.session.forwards && !endpoint && CHANGED_BY_GATEWAYS.test(path)) {
+            return `${CONSOLE}/escaped${this.#path}/${encodeURIComponent(encodeURIComponent(path))}`;
+        }
         const segments = path.split("/");
         const slash = segments.some((segment) => segment === "." || segment === "..") ? "%2F" : "/";
-        return [this.session.storageUrl, ...segments.map(encodeURIComponent)].join(slash);
+        return [endpoint ? endpoint + this.#path : this.session.storageUrl, ...segments.map(encodeURIComponent)].join(slash);
     }
 
     /**

@@ -2,7 +2,7 @@
 
 import { quoted } from "./commands.js";
 import { element } from "./dom.js";
-import { RequestError, fetchOk } from "./requests.js";
+import { CONSOLE, RequestError, fetchOk } from "./requests.js";
 
 /** The client of the administration API. Every request can throw RequestError. */
 export class Administration {
@@ -40,7 +40,7 @@ export class Administration {
     async ask(method, path, body) {
         const headers = { "X-Auth-Token": this.session.token };
         try {
-            return await (await fetchOk(`/api/v1/${path}`, { method, headers, body: body && JSON.stringify(body) })).json();
+            return await (await fetchOk(`${CONSOLE}/api/v1/${path}`, { method, headers, body: body && JSON.stringify(body) })).json();
         } catch (error) {
             // The console cannot verify the tokens of IAM users and roles, which are never administrators.
             if (error instanceof RequestError && error.status === 401 && (await this.checkSession())) {

@@ -232,9 +232,8 @@ function openShare(account, container, name) {
     async function make() {
         command.update();
         try {
-            const url = new URL(await account.link(container, name, Number(lifetime.value)));
             // The recipient may be unable to reach the console, so the link names the proxy if its address is known.
-            link.value = (account.endpoint || url.origin) + url.pathname + url.search;
+            link.value = await account.link(container, name, Number(lifetime.value), account.endpoint);
             code.replaceChildren(qrPicture(link.value, "The link as a QR code") ?? "");
         } catch (error) {
             message.className = "wrong";

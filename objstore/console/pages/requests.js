@@ -1,5 +1,8 @@
 // Requests to the Swift API and to the console's API, with retries and error messages for users.
 
+/** The console's address without a final slash. It has a path below a gateway. This file is one folder below it. */
+export const CONSOLE = new URL("..", import.meta.url).href.slice(0, -1);
+
 const PAUSE_MS = 1000;
 const ATTEMPTS_MAX = 6;
 const TRANSIENT = [0, 408, 499, 503];

@@ -1,7 +1,7 @@
 // The browser's part of a login with OpenID Connect. The console's part is console/openid/login.py.
 
-import { originOf, startSession, storage } from "./account.js";
-import { fetchOk } from "./requests.js";
+import { rootOf, startSession, storage } from "./account.js";
+import { CONSOLE, fetchOk } from "./requests.js";
 
 /** The key in sessionStorage of the login that this tab has begun. */
 const PENDING = "objstore.openid";
@@ -28,7 +28,7 @@ export async function finishLogin() {
     const query = new URLSearchParams(location.search);
     const pending = JSON.parse(sessionStorage.getItem(PENDING) ?? "null");
     sessionStorage.removeItem(PENDING);
-    history.replaceState(null, "", `/${pending?.hash ?? ""}`);
+    history.replaceState(null, "", `${CONSOLE}/${pending?.hash ?? ""}`);
     // Anyone can write a link to this page, so nothing in it is used or shown unless it has this tab's state.
     if (pending === null || query.get("state") !== pending.state) {
         throw new Error("This login was not started in this tab, or has already been used. Log in again.");
@@ -38,7 +38,7 @@ export async function finishLogin() {
     }
     const info = await storage();
     const { user, role, token, path } = await post("openid-logins", { code: query.get("code"), verifier: pending.verifier });
-    return startSession(`${user} (${role.split("/").at(-1)})`, token, originOf(info) + path, info);
+    return startSession(`${user} (${role.split("/").at(-1)})`, token, rootOf(info) + path, info);
 }
 
 /**
@@ -46,5 +46,5 @@ export async function finishLogin() {
  * @param {object} fields
  */
 async function post(path, fields) {
-    return (await fetchOk(`/api/v1/${path}`, { method: "POST", body: JSON.stringify({ ...fields, origin: location.origin }) })).json();
+    return (await fetchOk(`${CONSOLE}/api/v1/${path}`, { method: "POST", body: JSON.stringify({ ...fields, origin: CONSOLE }) })).json();
 }

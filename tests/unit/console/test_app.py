@@ -61,7 +61,7 @@ def test_an_address_that_is_none_is_named(made, url):
 
 def named_by(front):
     """Paths of the files that a front page names."""
-    return re.findall(r'(?:src|href)="(/[^"]+)"', front)
+    return re.findall(r'(?:src|href)="\.?(/[^"]+)"', front)
 
 
 def test_every_file_of_a_page_is_served_guarded_and_not_sent_twice(made):
@@ -82,6 +82,25 @@ def test_every_file_of_a_page_is_served_guarded_and_not_sent_twice(made):
         assert call(app, "HEAD", target, HOST).headers["content-length"] == str(len(answer.body))
         is_kept = "immutable" in answer.headers["cache-control"]
         assert is_kept == (target != "/")
+
+
+@pytest.mark.parametrize("base", ["/console", "/minio/ui", "/api"])
+def test_with_a_public_url_the_console_serves_with_and_without_its_path(made, base):
+    app = made(public_url=f"https://example.com{base}/")
+    files = named_by(call(app, "GET", "/", HOST).body.decode())
+    assert files and all(path.startswith(f"{base}/") for path in files)
+    for path in ("/", "/api/v1/storage", files[0].removeprefix(base)):
+        assert [call(app, "GET", prefix + path, HOST).status for prefix in ("", base)] == [200, 200]
+    assert [call(app, "GET", path, HOST).status for path in (base, f"{base}x/", f"{base}{base}/")] == [200, 404, 404]
+    assert (
+        call(app, "GET", f"{base}/api/v1/users", HOST).status == call(app, "GET", "/api/v1/users", HOST).status != 200
+    )
+
+
+@pytest.mark.parametrize("url", ['https://a/"><script>', "https://a//b", "https://a/../b", "https://a/b?c", "/console"])
+def test_a_public_url_cannot_change_the_markup_or_the_origin_of_the_files(made, url):
+    with pytest.raises(ConfigError, match="public_url"):
+        made(public_url=url)
 
 
 def test_files_of_another_release_have_other_names():
