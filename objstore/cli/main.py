@@ -24,6 +24,7 @@ from objstore.cli.conventions import parser_of, suggestion, take_json_option
 from objstore.cli.default_cluster import use_default_cluster
 from objstore.cli.environment import parse_with_variables
 from objstore.cli.known_variables import unknown_variables
+from objstore.cli.minio import program as minio
 from objstore.cli.parsing import parse_arguments
 from objstore.cli.terminal import INTERRUPTED, OK, USAGE, CommandError, JsonReport, Terminal, stop_writing
 from objstore.config.errors import EX_CONFIG, ConfigError
@@ -59,6 +60,11 @@ def main(
     if "_ARGCOMPLETE" in terminal.environ:
         load("objstore.cli.completion").complete(terminal.environ)
     words = list(sys.argv[1:] if argv is None else argv)
+    if argv is None and os.path.basename(sys.argv[0]) == minio.NAME:
+        words.insert(0, minio.AS_MINIO)
+    if words[:1] == [minio.AS_MINIO]:
+        words = _as_minio(words[1:], terminal)
+    words = minio.server_command(words) or words
     command = command_in(words)
     if command is None:
         _usage(words)
@@ -69,6 +75,19 @@ def main(
     for warning in unknown_variables(terminal.environ):
         terminal.report_problem(warning)
     return run_command(partial(_parse_and_run, command, module, words[len(command.name.split()) :], terminal), terminal)
+
+
+def _as_minio(words: Sequence[str], terminal: Terminal) -> list[str]:
+    """Returns objstore's command line for that of the program `minio`, or exits with the version or a usage error."""
+    if found := minio.server_command(words):
+        return found
+    if {"-v", "--version", "-version"}.intersection(words):
+        terminal.say(minio.VERSION)
+        sys.exit(OK)
+    if not all(word.startswith("-") for word in words):
+        print("minio: this is objstore, which offers only the command: minio server", file=terminal.stderr)
+        sys.exit(USAGE)
+    return ["server", "--help"]
 
 
 def _parse_and_run(command: Command, module: ModuleType, words: Sequence[str], terminal: Terminal) -> int:

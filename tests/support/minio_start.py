@@ -39,10 +39,10 @@ class Container:
         self.url = "http://{}:{}".format(*self.address)
         self.environ = image_environ(folder)
         if store == "minio":
-            self._program = tools.from_conda_forge("minio", MINIO)
+            self.program = tools.from_conda_forge("minio", MINIO)
             self.environ |= {"MINIO_UPDATE": "off", "MINIO_CI_CD": "1"}
         else:
-            self._program = IMAGE / "docker-entrypoint.sh"
+            self.program = IMAGE / "docker-entrypoint.sh"
             self.environ |= {"OBJSTORE_NODE_PORT": str(self.ports.first + 10), "OBJSTORE_PART_POWER": "4"}
 
     def __enter__(self):
@@ -59,10 +59,10 @@ class Container:
         return Client(self.address, Signer(*keys, region) if keys else None)
 
     @contextmanager
-    def running(self, *words, is_ready=None, **variables):
+    def running(self, *words, is_ready=None, host="127.0.0.1", **variables):
         """Runs `WORDS --address … --console-address …` until it responds, and stops it afterwards."""
-        addresses = ["--address", "{}:{}".format(*self.address), "--console-address", f"127.0.0.1:{self.console_port}"]
-        command = [self._program, *map(str, words), *addresses]
+        addresses = ["--address", f"{host}:{self.address[1]}", "--console-address", f"{host}:{self.console_port}"]
+        command = [self.program, *map(str, words), *addresses]
         environ = self.environ | {name: str(value) for name, value in variables.items()}
         with (
             (self.folder / "output").open("wb") as output,

@@ -165,6 +165,8 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
     recovery.announce_recovery_key(directory, terminal, shows_key=shows_key)
 
     def greet() -> None:
+        if declaration and declaration.announce:
+            declaration.announce()
         if terminal.report is not None:
             terminal.note(**banner_fields(directory, shows_key=shows_key, has_console=has_console))
             with contextlib.suppress(OSError):

@@ -7,6 +7,7 @@ import os
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from objstore.cli.cluster import init, up
@@ -15,7 +16,7 @@ from objstore.cli.cluster.options.initial_buckets import InitialBucket
 from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
 from objstore.cli.cluster.recovery import RECOVERY_VARIABLE
 from objstore.cli.environment import option_value, parse_with_variables, secret
-from objstore.cli.minio import directory_place, openid, settings, takeover, volumes
+from objstore.cli.minio import certs_folder, directory_place, openid, ready_lines, settings, takeover, volumes
 from objstore.cli.minio.equivalents import warning_for
 from objstore.cli.minio.redundancy import scheme_for
 from objstore.cli.minio.variables import SECRETS, MinioVariables
@@ -37,7 +38,7 @@ example:
 The command runs objstore up in the foreground with MinIO's defaults. The drives alone are enough for the next start,
 so they hold the cluster's secrets unless --dir is given. Other commands accept a drive as DIR. The command reads
 MinIO's common variables and those of objstore up, and warns of every other MINIO_* variable. Each folder on a drive
-becomes a bucket.
+becomes a bucket. Flags may also precede the word server, and a link to objstore named minio runs this command.
 
 On drives with MinIO's data, set OBJSTORE_IMPORT_MINIO=true. The first start then copies the data into a hidden folder
 on each drive before it serves, and leaves MinIO's files unchanged. The value partial accepts that something cannot be
@@ -50,7 +51,15 @@ _REFUSED = {
     "--ftp": "objstore has no FTP server",
     "--sftp": "objstore has no SFTP server",
     "--config": "give the drives and the addresses on the command line instead",
+    "--interface": "give the interface's address with --address instead",
 }
+_IGNORED_SWITCHES = ("--no-compat", "--log-compress")
+_IGNORED = (
+    "--shutdown-timeout", "--idle-timeout", "--read-header-timeout", "--conn-user-timeout", "--dns-cache-ttl",
+    "--max-idle-conns-per-host", "--memlimit", "--crossdomain-xml", "--send-buf-size", "--recv-buf-size", "--log-dir",
+    "--log-size", "--log-prefix",
+)  # fmt: skip
+"""The flags that only tune MinIO. Each one gets a warning."""
 
 Warn = Callable[[str], None]
 
@@ -70,13 +79,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--certs-dir",
         "-S",
         metavar="FOLDER",
-        help="serve HTTPS with public.crt and private.key (default: ~/.minio/certs)",
+        help="serve HTTPS with public.crt and private.key, also those in subfolders, and trust the authorities in CAs "
+        "(default: ~/.minio/certs)",
     )
     add("--quiet", action="store_true", help="do not print the endpoints and keys after the start")
-    add("--anonymous", action="store_true", help="as --quiet, and never log requests; errors may still name objects")
+    add("--anonymous", action="store_true", help="print no keys, and never log requests; errors may still name objects")
     add("--json", action="store_true", help="log one JSON object per line")
     add("--dir", type=Path, metavar="DIR", help="keep the cluster's directory, and so its secrets, only here")
-    for flag in (*_REFUSED, "--config-dir"):
+    add("--compat", action="store_true", help="accepted for older scripts; it has no effect")
+    for flag in _IGNORED_SWITCHES:
+        add(flag, action="store_const", const="", help=argparse.SUPPRESS)
+    for flag in (*_REFUSED, *_IGNORED, "--config-dir"):
         add(flag, *["-C"] * (flag == "--config-dir"), help=argparse.SUPPRESS)
 
 
@@ -100,6 +113,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.json:
         terminal = log_options.with_json_problems(terminal)
     variables, warn = MinioVariables.load(terminal.environ, terminal.report_problem), terminal.report_problem
+    for flag in (*_IGNORED_SWITCHES, *_IGNORED):
+        if getattr(arguments, flag[2:].replace("-", "_")) is not None:
+            warn(f"warning: {flag} has no effect; objstore config get --all lists objstore's settings")
     given = _volumes(arguments, variables)
     named = given.own_drives(option_value(terminal.environ, "OBJSTORE_PEER_NAME"))
     drives, pending_import = takeover.plan(named, terminal, has_peers=bool(given.peers))
@@ -112,16 +128,31 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if place and place.recovery_key and not secret(environ, RECOVERY_VARIABLE):
         environ[RECOVERY_VARIABLE] = place.recovery_key
     environ |= _addresses(arguments, variables, environ, given.port)
-    environ |= _certificates(arguments, environ, warn)
+    declaration = settings.declaration_of(variables)
+    declaration.defaults["proxy-server.dual_stack"] = "yes"
+    # MinIO takes 0.0.0.0 and [::] literally for its console, but not for its API.
+    if not (arguments.console_address or variables.text("MINIO_CONSOLE_ADDRESS")).rpartition(":")[0].strip("\"' "):
+        declaration.defaults["console.dual_stack"] = "yes"
+    environ |= certs_folder.use(arguments, variables, environ, declaration, warn)
     environ |= _cluster(variables, given, environ, warn)
-    environ |= {"OBJSTORE_QUIET": "true"} if arguments.quiet or arguments.anonymous else {}
+    environ |= {"OBJSTORE_QUIET": "true"} if arguments.quiet else {}
     environ |= {"OBJSTORE_LOG_FORMAT": "json"} if arguments.json else {}
     environ |= {} if variables.is_on("MINIO_BROWSER", True) else {"OBJSTORE_NO_CONSOLE": "true"}
     parser = argparse.ArgumentParser(prog="objstore up")
     up.add_arguments(parser)
     options = parse_with_variables(parser, [str(directory.root), "--drives", *map(str, drives)], environ)
 
-    declaration = settings.declaration_of(variables)
+    if not options.quiet:
+        declaration.announce = partial(
+            ready_lines.announce,
+            directory,
+            terminal.stderr,
+            api_url=variables.text("MINIO_SERVER_URL"),
+            console_url=variables.text(settings.CONSOLE_URL),
+            has_console=not options.no_console,
+            is_json=options.log_format == "json",
+        )
+    options.quiet |= arguments.anonymous
     declaration.prepare = place.record if place else None
     if place and "encryption.encrypt" in declaration.settings:
         warn("warning: the drives also hold the key of the encrypted objects; keep it on another volume with --dir")
@@ -194,20 +225,6 @@ def _address(source: str, text: str) -> tuple[str, str]:
     except argparse.ArgumentTypeError:
         pass
     raise CommandError(f"{source} {text!r:.200}: expected HOST:PORT or :PORT, such as :{_PORT}", code=USAGE)
-
-
-def _certificates(arguments: argparse.Namespace, environ: Mapping[str, str], warn: Warn) -> dict[str, str]:
-    if environ.keys() & {"OBJSTORE_TLS_CERT", "OBJSTORE_TLS_SELF_SIGNED"} and not arguments.certs_dir:
-        return {}
-    folder = Path(arguments.certs_dir or Path(arguments.config_dir or "~/.minio", "certs")).expanduser()
-    certificate, key = folder / "public.crt", folder / "private.key"
-    if any(folder.glob("CAs/*")) or any(folder.glob("*/public.crt")):
-        warn(f"warning: the folders in {folder} are not read; put the authorities to trust in $SSL_CERT_FILE")
-    if os.path.lexists(certificate) or os.path.lexists(key):
-        return {"OBJSTORE_TLS_CERT": str(certificate), "OBJSTORE_TLS_KEY": str(key)}
-    if arguments.certs_dir:
-        warn(f"warning: {folder} has no readable public.crt, so the servers use plain HTTP")
-    return {"OBJSTORE_NO_TLS": "true"}
 
 
 def _cluster(variables: MinioVariables, given: MinioVolumes, environ: Mapping[str, str], warn: Warn) -> dict[str, str]:

@@ -29,7 +29,7 @@ _EQUIVALENTS = (
     (r"KMS_.*", "the cluster generates its own root secret; see doc/operations/encryption.md for named keys and Vault"),
     (r"PROMETHEUS_.*", "objstore metrics prints the scrape configuration for /metrics, which needs a token"),
     (
-        r"BROWSER_REDIRECT.*",
+        r"BROWSER_REDIRECT",
         "the console works at any address that leads to its port, and the API never redirects to it",
     ),
     (r"BROWSER_.*", "objstore config get --all lists the console's settings"),

@@ -20,11 +20,13 @@ from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.core.events.targets import DROP, MINIO_BACKLOG_LIMIT, EventTarget, is_target_name
 from objstore.s3.access.public_level import NO_POLICY
 
+CONSOLE_URL = "MINIO_BROWSER_REDIRECT_URL"
 _SETTINGS = {
     "s3api.location": ("MINIO_SITE_REGION", "MINIO_REGION_NAME", "MINIO_REGION"),
     "s3api.storage_domain": ("MINIO_DOMAIN",),
     "s3api.default_cors_origins": ("MINIO_API_CORS_ALLOW_ORIGIN",),
     "console.public_endpoint": ("MINIO_SERVER_URL",),
+    "console.public_url": (CONSOLE_URL,),
 }
 """The variables for each setting. The first that is set applies."""
 _DOWNLOAD = ("s3:GetBucketLocation", "s3:ListBucket", "s3:GetObject")

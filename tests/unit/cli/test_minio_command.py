@@ -3,11 +3,12 @@
 import json
 import re
 import subprocess
+import tomllib
 from pathlib import Path
 
 import pytest
 
-from objstore.cli.minio import equivalents, volumes
+from objstore.cli.minio import equivalents, program, volumes
 from objstore.cli.minio.redundancy import scheme_for
 from objstore.cli.minio.variables import MinioVariables
 from objstore.cluster.formation.peer_list import PeerListError, parse_peers
@@ -137,10 +138,8 @@ def test_only_a_named_origin_is_reflected_with_credentials(origins, origin, allo
         ("up /data", "up /data"),
         ("--version", "--version"),
         ("server /data", "server /data"),
-        ("minio server server", "server server"),
-        ("--certs-dir /certs server /data", "server --certs-dir /certs /data"),
-        ("minio --version", "--version"),
-        ("minio gateway s3", None),
+        ("minio server server", "--as-minio server server"),
+        ("--certs-dir /certs server /data", "--as-minio --certs-dir /certs server /data"),
     ],
 )
 def test_the_entry_point_passes_both_command_lines_to_objstore(tmp_path, words, passed):
@@ -148,7 +147,44 @@ def test_the_entry_point_passes_both_command_lines_to_objstore(tmp_path, words, 
     (tmp_path / "objstore").chmod(0o755)
     command = [IMAGE / "docker-entrypoint.sh", *words.split()]
     done = subprocess.run(command, env={"PATH": f"{tmp_path}:{IMAGE}"}, capture_output=True, text=True, timeout=60)
-    assert (done.returncode, done.stdout.strip()) == ((0, passed) if passed else (2, ""))
+    assert (done.returncode, done.stdout.strip()) == (0, passed)
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("server /data --quiet", "server /data --quiet"),
+        ("--compat server --quiet /data", "server --compat --quiet /data"),
+        ("-S server server server", "server -S server server"),
+        ("--certs-dir=/certs --json server /data", "server --certs-dir=/certs --json /data"),
+        (
+            "-quiet server -address :1 -console-address=:2 /data",
+            "server --quiet --address :1 --console-address=:2 /data",
+        ),
+        ("--quiet=true --json=false server /data", "server --quiet /data"),
+        ("server -- -data", "server -- -data"),
+        ("--json status server", None),
+        ("ls server", None),
+        ("--cluster server", None),
+    ],
+)
+def test_flags_may_precede_the_word_server_and_have_the_spellings_of_go(words, expected):
+    assert program.server_command(words.split()) == (expected and expected.split())
+
+
+def test_flags_that_only_tune_minio_get_a_warning_and_one_that_restricts_it_is_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr("objstore.cli.cluster.up._run", lambda *arguments: 0)
+    environ = {"OBJSTORE_LOG": "files", "MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": "a password"}
+    code, _, error = objstore("--compat", "--no-compat", "server", "--idle-timeout=1s", tmp_path, environ=environ)
+    assert (code, re.findall(r"(--\S+) has no effect", error)) == (0, ["--no-compat", "--idle-timeout"])
+    code, _, error = objstore("server", "--interface", "lo", tmp_path, environ=environ)
+    assert code == 2 and "--interface is not supported" in error
+
+
+def test_the_package_does_not_install_the_name_minio():
+    root = IMAGE.parents[1]
+    assert "minio" not in tomllib.loads((root / "pyproject.toml").read_text())["project"]["scripts"]
+    assert not (root / "bin/minio").exists()
 
 
 @pytest.mark.parametrize(

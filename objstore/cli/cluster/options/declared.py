@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from objstore.admin.configuration.catalog import NodeCatalog
+from objstore.admin.configuration.catalog import NodeCatalog, is_of_one_node
 from objstore.admin.configuration.ini_edits import IniDraft
 from objstore.admin.event_targets import EventTargets
 from objstore.cli.cluster.options.initial_buckets import StartStep
@@ -44,6 +44,7 @@ class Declaration:
     secrets: The content of files in DIR/etc to which settings refer, by name.
     steps: Further changes that need the running cluster.
     prepare: A further change that needs only the directory.
+    announce: Is called when the servers are ready.
     """
 
     settings: dict[str, str] = field(default_factory=dict)
@@ -52,6 +53,7 @@ class Declaration:
     targets: list[tuple[EventTarget, TargetAddress]] = field(default_factory=list)
     steps: list[StartStep] = field(default_factory=list)
     prepare: Callable[[], None] | None = None
+    announce: Callable[[], None] | None = None
 
     def apply(self, directory: ClusterDirectory, warn: Callable[[str], None]) -> Sequence[StartStep]:
         """Edits the files of a stopped node, and returns what is left to do once it runs. Raises CommandError."""
@@ -97,7 +99,7 @@ class Declaration:
 def unshared_settings(directory: ClusterDirectory) -> dict[str, str]:
     """Returns the declared settings that other machines can use, and that the cluster's configuration lacks."""
     config, node = read_record(directory).config, NodeCatalog(directory, IniDraft())
-    names = [name for name in _read(directory)["settings"] if config.value(name) is None]
+    names = [name for name in _read(directory)["settings"] if config.value(name) is None and not is_of_one_node(name)]
     if _LOCAL_SECRET in names:
         names = [name for name in names if not name.startswith("console.openid_")]
     values = {name: node.value(each.place) for name in names for each in node.places(name)[:1]}
