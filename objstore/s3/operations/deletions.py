@@ -20,7 +20,7 @@ from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.throttle import THROTTLE
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3 import conditions
-from objstore.s3.call import VERSION_ID, S3Call, query_of_version
+from objstore.s3.call import MISSING_VERSION, VERSION_ID, S3Call
 from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.operations.versions import written_at
 from objstore.s3.protocol import checksums, control_characters, etags
@@ -28,6 +28,7 @@ from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.target import KEY_BYTES_MAX
 from objstore.s3.protocol.times import modified
+from objstore.s3.standard_messages import message_elements
 
 _SIZE_DIGITS_MAX = 19
 
@@ -84,7 +85,7 @@ class DeletedObject:
 
 def remove(call: S3Call, target: DeleteTarget) -> DeletedObject:
     """Deletes one object or version if its conditions hold. Raises S3Error."""
-    query = query_of_version(target.version_id)
+    query = call.version_query(target.version_id)
     condition = _Guard(call, target) if target.condition.is_any else None
     if condition is not None:
         replace(condition, sees_markers=True).check()
@@ -105,7 +106,10 @@ def remove(call: S3Call, target: DeleteTarget) -> DeletedObject:
         raise call.failure(response)
     response.discard()
     headers = response.headers
-    return DeletedObject(headers.get(VERSION_ID, ""), DELETE_MARKER in headers)
+    version_id = headers.get(VERSION_ID, "")
+    return DeletedObject(
+        (target.version_id or "") if version_id == MISSING_VERSION else version_id, DELETE_MARKER in headers
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +137,7 @@ class _Guard(conditions.Precondition):
         if not condition.is_any:
             return
         call, key = self.call, self.target.key
-        query = query_of_version(version_id)
+        query = call.version_query(version_id)
         response = call.subrequest("HEAD", key=key, query=query, headers={"x-newest": "true"}, facts=facts)
         response.discard()
         if response.is_success:
@@ -219,7 +223,7 @@ def _delete_targets(call: S3Call, account: str, targets: Sequence[DeleteTarget],
 
     bounded_map(call.settings.multi_delete_concurrency, remove_in_turn, _by_key(targets))
     content = [
-        _shown(each, outcomes[position])
+        _shown(call, each, outcomes[position])
         for position, each in enumerate(targets)
         if isinstance(outcomes[position], S3Error) or not is_quiet
     ]
@@ -264,12 +268,12 @@ def _outcome(call: S3Call, target: DeleteTarget) -> DeletedObject | S3Error:
         return error
 
 
-def _shown(target: DeleteTarget, outcome: DeletedObject | S3Error) -> tuple[str, Content]:
+def _shown(call: S3Call, target: DeleteTarget, outcome: DeletedObject | S3Error) -> tuple[str, Content]:
     content: list[tuple[str, Content]] = [("Key", target.key)]
     if target.version_id is not None:
         content.append(("VersionId", target.version_id))
     if isinstance(outcome, S3Error):
-        return "Error", [*content, ("Code", outcome.code), ("Message", outcome.message)]
+        return "Error", [*content, ("Code", outcome.code), *message_elements(outcome, call.settings.minio)]
     if outcome.is_marker:
         content += [("DeleteMarker", True), ("DeleteMarkerVersionId", outcome.version_id)]
     return "Deleted", content
