@@ -54,8 +54,28 @@ class PolicyDenied(S3Error):
     """An ordinary AccessDenied whose explanation names the kind of policy that has caused it."""
 
 
+class StandardRefusal(S3Error):
+    """An error whose standard message belongs to its cause, because AWS has other messages with the same code."""
+
+    standard_message: str
+
+
+class SignatureVersionRefused(StandardRefusal):
+    standard_message = "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256."
+
+
+class NoCorsRuleMatches(StandardRefusal):
+    standard_message = (
+        "CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, request "
+        "method / Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by the "
+        "resource's CORS spec."
+    )  # The misspelling is AWS's.
+
+
 def message_elements(error: S3Error, minio: MinioBehaviour) -> list[tuple[str, str]]:
     """Returns the element Message of an error, and Detail if that adds anything."""
+    if isinstance(error, StandardRefusal):
+        return [("Message", error.standard_message), ("Detail", error.message)]
     is_default = error.message == CODES[error.code][1]
     # AWS has messages of their own for the other refusals with this code, such as that of an expired URL.
     is_special = error.code == "AccessDenied" and not (is_default or isinstance(error, PolicyDenied))

@@ -42,6 +42,7 @@ from objstore.s3.protocol.header_values import single_value
 from objstore.s3.protocol.query import merge_headers, merged_keys, query_of
 from objstore.s3.protocol.target import SUBRESOURCES, target_of
 from objstore.s3.settings import S3Settings
+from objstore.s3.standard_messages import SignatureVersionRefused
 
 AUTHENTICATION = "objstore.s3.authentication"
 """The environ key of the Authentication, in a request whose response checks its access key again."""
@@ -127,7 +128,7 @@ class Authentication:
         if "X-Amz-Algorithm" in query or "X-Amz-Signature" in query:
             return self._version_4(environ, signature_v4.claim_of_query(query), now_s)
         if not (self._accepts_v2_headers if authorization else self._accepts_v2_urls):
-            raise S3Error(
+            raise SignatureVersionRefused(
                 "InvalidRequest",
                 "Sign the request with AWS4-HMAC-SHA256 (signature_version s3v4 in boto3 and aws). The setting "
                 "allow_signature_v2 does not allow signature version 2 for this request.",

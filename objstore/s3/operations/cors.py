@@ -23,6 +23,7 @@ from objstore.s3.protocol.cors_rules import RULES_MAX, CorsRule, CorsRules, defa
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.settings import S3Settings
+from objstore.s3.standard_messages import NoCorsRuleMatches
 
 STORED = "objstore-cors"
 _DOCUMENT_BYTES_MAX = 64 << 10
@@ -98,7 +99,7 @@ def preflight(call: S3Call, account: str | None) -> Response:
         raise S3Error("AccessForbidden", "The bucket has no CORS rules.")
     rule = None if headers is None else rules.rule_for(origin, method, headers)
     if rule is None or headers is None:
-        raise S3Error("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
+        raise NoCorsRuleMatches("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
     return _preflight_response(call, rule.response_headers(origin, headers), headers)
 
 

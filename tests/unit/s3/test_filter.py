@@ -69,6 +69,13 @@ def test_a_setting_selects_where_version_2_is_accepted(settings, of_url, of_head
     assert world.ask("GET", "/photos/a", headers=headers, is_signed=False).status == of_header
 
 
+def test_a_refused_signature_of_version_2_has_the_message_that_botocore_compares():
+    headers = Signer("admin:admin", SECRET).header_v2("GET", "/photos/a", {}, time.time())
+    body = World(OK).ask("GET", "/photos/a", headers=headers, is_signed=False).body.decode()
+    assert "<Message>The authorization mechanism you have provided is not supported." in body
+    assert "allow_signature_v2" in body.partition("<Detail>")[2]
+
+
 def test_authorization_is_told_how_the_request_was_signed():
     world, signer = World(OK, allow_signature_v2="yes"), Signer("admin:admin", SECRET)
 
