@@ -86,7 +86,8 @@ def _response(environ: Environ, error: S3Error) -> Response:
         ("RequestId", environ.get(keys.TRANSACTION_ID, "")),
         ("HostId", environ.get(keys.TRANSACTION_ID, "")),
     ]
-    body = document("Error", content, namespace="")
+    # Clients search the unparsed body for messages with quotation marks, which XML allows in text.
+    body = document("Error", content, namespace="").replace(b"&quot;", b'"')
     return Response(error.status, {"content-type": "application/xml", **error.headers}, body)
 
 

@@ -217,11 +217,12 @@ def test_upload_to_a_versioned_bucket_reports_its_version(main, versioned, name,
         pytest.param({"x-amz-credential": "x"}, 400, "InvalidArgument", id="malformed credential"),
         pytest.param({"KEY": "other"}, 400, "InvalidArgument", id="two keys"),
         pytest.param({"x-ignore-a": "x" * 21_000}, 400, "MaxPostPreDataLengthExceededError", id="long field"),
+        pytest.param({"": "x" * 21_000}, 400, "MalformedPOSTRequest", id="long unnamed part"),
         pytest.param({f"x-ignore-{n}": "" for n in range(900)}, 400, "MaxPostPreDataLengthExceededError", id="many"),
     ],
 )
 @minio_differs(
-    "204", "MinIO lacks AWS's rule for lists of types and its limit of 20 KB.", cases="list of|long field|many"
+    "204", "MinIO lacks AWS's rule for lists of types and its limit of 20 KB.", cases="list of|long|many"
 )
 @minio_differs("InvalidArgument", "MinIO refuses the form with another code.", cases="no signature|malformed|two keys")
 def test_changed_form_is_refused(main, bucket, key, form, changes, status, code):
@@ -229,6 +230,11 @@ def test_changed_form_is_refused(main, bucket, key, form, changes, status, code)
     response = post(main, bucket, fields | changes)
     assert (response.status, response.code) == (status, code)
     assert main.head(key).status == 404
+
+
+@minio_differs("Policy Condition failed", "MinIO's message has no quotation marks.")
+def test_a_failed_condition_is_quoted_without_entities(main, bucket, form):
+    assert b'Policy Condition failed: ["eq", "$key", ' in post(main, bucket, form() | {"key": "other"}).body
 
 
 @pytest.mark.parametrize(

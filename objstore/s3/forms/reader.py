@@ -76,7 +76,7 @@ class UploadForm:
                 return part.filename or ""
             value = parts.value(self._left_bytes)
             if value is None:
-                raise _too_long(name)
+                raise _too_long(name) if name else _malformed(FormError(f"a part has no name; name the file {_FILE!r}"))
             self._count(len(value))
             if keeps_fields and not name.startswith(_IGNORED_PREFIX):
                 self._add(name, value)
