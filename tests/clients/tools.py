@@ -1,11 +1,12 @@
 """Installs the clients that the tests use, at pinned versions, into a cache directory.
 
-Python clients get a venv each. npm, Maven and conda-forge provide one client each, and apt provides the rest.
+Python clients get a venv each. npm, Maven, Go and conda-forge provide some others, and apt provides the rest.
 """
 
 from __future__ import annotations
 
 import fcntl
+import json
 import os
 import re
 import shutil
@@ -28,6 +29,9 @@ HERE = Path(__file__).parent
 REQUIREMENTS = HERE.parents[1] / "requirements"
 S5CMD = "s5cmd=2.3.0"
 HELM = "kubernetes-helm=4.2.0"
+MINIO_GO = ("github.com/minio/minio-go/v7@v7.4.1", "h1:PtU/zIOfQRWZ+QydXAZysc+xZYHdG+BBR4Z6TUvy73w=")
+"""The module and its checksum. The module's own go.sum has those of its dependencies."""
+GO = "go-nocgo=1.26"
 NODE_MAJOR_MIN = 20
 _MAVEN_CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath"
 
@@ -62,9 +66,43 @@ def python_with(client: str) -> Path:
         run([*pip, "install", "--quiet", "--no-compile", "-r", str(requirements)])
 
     for wanted in tomllib.loads((HERE.parents[1] / "pyproject.toml").read_text())["dependency-groups"][client]:
-        pin = re.search(rf"^{wanted.partition('>')[0]}==\S+", requirements.read_text(), re.MULTILINE)
+        pin = re.search(rf"^{re.split('[>[]', wanted)[0]}==\S+", requirements.read_text(), re.MULTILINE)
         records.note("program", pin[0].replace("==", " "))
     return installed(client, requirements.read_bytes(), pip_install) / "bin" / "python"
+
+
+def tests_of(package: str) -> Path:
+    """Returns a folder that holds only `tests` from the source distribution that requirements/suites.txt pins.
+
+    Raises ToolsMissing.
+    """
+    pin = re.search(rf"^{package}==.*\n(?: +--hash.*\n)+", (REQUIREMENTS / "suites.txt").read_text(), re.MULTILINE)[0]
+
+    def unpack(folder: Path) -> None:
+        folder.mkdir()
+        (folder / "pin.txt").write_text(pin)
+        options = ["--quiet", "--no-deps", "--no-binary", ":all:", "--no-build-isolation", "--dest", str(folder)]
+        run([sys.executable, "-m", "pip", "download", *options, "-r", str(folder / "pin.txt")])
+        (archive,) = folder.glob("*.tar.gz")
+        run(["tar", "-xzf", str(archive), "-C", str(folder), "--strip-components=1", f"{archive.name[:-7]}/tests"])
+        archive.unlink()
+
+    return installed(f"{package}-tests", pin.encode(), unpack)
+
+
+def minio_go_tests() -> Path:
+    """Builds minio-go's functional tests as a program. Raises ToolsMissing."""
+    module, checksum = MINIO_GO
+
+    def build(folder: Path) -> None:
+        go, environ = shutil.which("go") or str(from_conda_forge("go", GO)), {**os.environ, "CGO_ENABLED": "0"}
+        folder.mkdir()
+        found = json.loads(run([go, "-C", str(folder), "mod", "download", "-json", module], environ))
+        assert found["Sum"] == checksum, f"{module} has the checksum {found['Sum']}"
+        run([go, "-C", found["Dir"], "build", "-o", str(folder / "functional_tests"), "functional_tests.go"], environ)
+
+    records.note("program", f"minio-go {module.partition('@v')[2]}")
+    return installed("minio-go", module.encode(), build) / "functional_tests"
 
 
 def javascript_sdk() -> tuple[Path, Path]:

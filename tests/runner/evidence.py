@@ -30,7 +30,8 @@ def page(default, complete):
     sections = [
         f"# Evidence for release {__version__.rpartition('.')[0]}",
         "`python -m tests.runner.evidence` generates this page from the records of the test runs. "
-        "[Testing](testing.md) describes the suites. All of them are our own; no other project's test suite is run.",
+        "[Testing](testing.md) describes the suites. Those of botocore, s3transfer, minio-go and pyarrow count as one "
+        "test each.",
         *_runs({"./bin/runtests": default, "./bin/runtests --all": complete}),
         *_suites(tests),
     ]

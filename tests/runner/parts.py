@@ -50,6 +50,7 @@ SLOWEST_FILES = (
     "test_policies",
     "test_swift_sharder",
     "test_s3_clients",
+    "test_their_suites",
     "test_containers",
     "test_swift_erasure",
     "test_pip",

@@ -221,9 +221,7 @@ def test_upload_to_a_versioned_bucket_reports_its_version(main, versioned, name,
         pytest.param({f"x-ignore-{n}": "" for n in range(900)}, 400, "MaxPostPreDataLengthExceededError", id="many"),
     ],
 )
-@minio_differs(
-    "204", "MinIO lacks AWS's rule for lists of types and its limit of 20 KB.", cases="list of|long|many"
-)
+@minio_differs("204", "MinIO lacks AWS's rule for lists of types and its limit of 20 KB.", cases="list of|long|many")
 @minio_differs("InvalidArgument", "MinIO refuses the form with another code.", cases="no signature|malformed|two keys")
 def test_changed_form_is_refused(main, bucket, key, form, changes, status, code):
     fields = form({"Content-Type": "image/png"}, ["starts-with", "$Content-Type", "image/"])

@@ -53,6 +53,18 @@ def why_not() -> str:
     return ""
 
 
+@contextmanager
+def loopback_only() -> Iterator[list[str]]:
+    """Yields a command prefix that runs a command in a namespace whose only interface is its own loopback."""
+    name = f"ost-{os.getpid()}-{random.randrange(1 << 20):05x}-alone"
+    _ip("netns", "add", name)
+    try:
+        _ip("-n", name, "link", "set", "lo", "up")
+        yield ["ip", "netns", "exec", name]
+    finally:
+        _ip("netns", "del", name)
+
+
 class NetworkError(Exception):
     """An `ip` command failed. The message has the details."""
 

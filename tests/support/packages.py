@@ -61,11 +61,12 @@ def apt_install(names: Sequence[str]) -> None:
         run(["apt-get", "install", "-y", "-qq", "--no-install-recommends", *names], environ)
 
 
-def run(command: Sequence[str], environ: Mapping[str, str] | None = None) -> None:
-    """Runs an installer to completion. Raises ToolsMissing."""
+def run(command: Sequence[str], environ: Mapping[str, str] | None = None) -> str:
+    """Runs an installer to completion, and returns its output. Raises ToolsMissing."""
     try:
         done = subprocess.run(command, env=environ, capture_output=True, text=True, timeout=INSTALL_S)
     except subprocess.TimeoutExpired as error:
         raise ToolsMissing(f"{' '.join(command)}: not done within {INSTALL_S:.0f} s") from error
     if done.returncode != 0:
         raise ToolsMissing(f"{' '.join(command)}: exit {done.returncode}: {done.stderr.strip()[-500:]}")
+    return done.stdout
