@@ -86,7 +86,7 @@ class _Pair:
             _log.info("certificate reloaded file=%s", self.files[0])
 
 
-def reloader_for(server: ServerFile, listening: ssl.SSLContext) -> CertificateReloader:
+def loaded(server: ServerFile, listening: ssl.SSLContext) -> CertificateReloader:
     """Returns a reloader that has loaded all certificates, so that the first client already gets the right one."""
     settings = server.settings
     reloader = CertificateReloader(listening, settings.cert_file, settings.key_file, settings.cert_dir)
@@ -94,8 +94,11 @@ def reloader_for(server: ServerFile, listening: ssl.SSLContext) -> CertificateRe
     return reloader
 
 
-def keep_current(server: ServerFile, reloader: CertificateReloader, *, renews: bool) -> None:
+def keep_current(
+    server: ServerFile, listening: ssl.SSLContext, *, renews: bool, reloader: CertificateReloader | None = None
+) -> None:
     """Runs for the life of the process. `renews` is true in the one process that renews a self-signed certificate."""
+    reloader = reloader or loaded(server, listening)
     pool, renew_at_s = green.ThreadPool(1), 0.0
     while True:
         if renews and green.monotonic() >= renew_at_s:

@@ -182,7 +182,7 @@ def serve(
         green.spawn(_keep_history, history, counts)
     if tls is not None:
         renews = server.role == "proxy-server" and worker.program.index == 0
-        green.spawn(certificates.keep_current, server, certificates.reloader_for(server, tls), renews=renews)
+        green.spawn(certificates.keep_current, server, tls, renews=renews, reloader=certificates.loaded(server, tls))
     spawn_watchdog()
     green.sleep(0)
     _log.info(

@@ -22,6 +22,15 @@ def trust_also(authorities: str) -> None:
     _further_authorities = authorities
 
 
+def are_certificates(text: str) -> bool:
+    """Returns whether OpenSSL can load PEM text. It accepts old authorities that the package cryptography refuses."""
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
+    except (OSError, ValueError):
+        return False
+    return True
+
+
 def default_authorities() -> str:
     """Returns all authorities for a library that builds its own context, or "" if those of the system suffice."""
     if not _further_authorities:

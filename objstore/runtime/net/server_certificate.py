@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
+from objstore.runtime.net.client_tls import are_certificates
+
 CERTIFICATE_FILE, KEY_FILE, AUTHORITIES_FOLDER = "public.crt", "private.key", "CAs"
 """The names in MinIO's folder of certificates."""
 PASSWORD_VARIABLE = "MINIO_CERT_PASSWD"
@@ -75,11 +77,8 @@ def certificate_names(path: str) -> tuple[str, ...]:
 def certificates_in(path: str | Path) -> list[str]:
     """Returns each certificate of a PEM file, without any other text in it. Raises UnusableCertificate."""
     found = _PEM.findall(_content(path).decode("ascii", "replace"))
-    try:
-        # OpenSSL checks them, because it accepts old authorities that the package cryptography refuses.
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata="\n".join(found))
-    except (OSError, ValueError):
-        raise UnusableCertificate(f"{path}: expected a certificate in PEM format (BEGIN CERTIFICATE)") from None
+    if not are_certificates("\n".join(found)):
+        raise UnusableCertificate(f"{path}: expected a certificate in PEM format (BEGIN CERTIFICATE)")
     return [f"{each}\n" for each in found]
 
 

@@ -49,11 +49,11 @@ class Program:
     addresses: tuple[Address, ...] = ()
     origin: str = ""
     backlog: int = BACKLOG
-    is_dual_stack: bool = False
     runs_once: bool = False
     parts: tuple[Program, ...] = ()
     grace_s: float | None = None
     serves_clients: bool = False
+    is_dual_stack: bool = False
 
     @property
     def name(self) -> tuple[str, str, int]:
