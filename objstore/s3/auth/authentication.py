@@ -205,7 +205,9 @@ class Authentication:
         self._check_time(claim, now_s)
         if self._checks_region and claim.region != self._region and has_region:
             message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
-            raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
+            # A response to HEAD has no body, so clients learn the right region from the header.
+            headers = {"x-amz-bucket-region": self._region}
+            raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region}, headers)
         key = self._key(claim.key_id, single_value(environ, _TOKEN), now_s)
         notes_of(environ).access_key = key.id
         may_be_curl = claim.lifetime_s is None and self._minio.accepts_curl

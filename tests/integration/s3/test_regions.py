@@ -25,3 +25,8 @@ def test_the_global_endpoint_only_creates_lists_and_locates_buckets(nodes):
         (GLOBAL, "GET", "/regional/key?location"),
     ]:
         assert b"AuthorizationHeaderMalformed" in site.s3(signer, method, target).body, (method, target)
+
+
+def test_a_refused_head_names_the_right_region(nodes):
+    response = Site(nodes.proxy(), location="us-west-2", check_region="yes").s3(ELSEWHERE, "HEAD", "/regional/key")
+    assert (response.status, response.headers["x-amz-bucket-region"]) == (400, "us-west-2")
