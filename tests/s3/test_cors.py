@@ -70,6 +70,15 @@ def test_an_answer_to_a_page(main, path, origin, method, headers, allowed):
     assert answer.headers.get("access-control-allow-origin") == expected
 
 
+@pytest.mark.parametrize(("origin", "method", "headers", "allowed"), CASES.values(), ids=CASES)
+@minio_differs("501 == 200", NO_CORS)
+def test_the_headers_of_a_preflight_select_the_rule_in_any_request(main, path, origin, method, headers, allowed):
+    asked = {"Origin": origin, "Access-Control-Request-Method": method}
+    asked |= {"Access-Control-Request-Headers": headers} if headers else {}
+    response = main.get(f"{path}/o", asked)
+    assert (response.status, response.headers.get("access-control-allow-origin")) == (200, allowed)
+
+
 @minio_differs("501 == 200", NO_CORS)
 def test_what_a_page_may_read(main, path):
     headers = main.get(f"{path}/o", {"Origin": "https://app.example"}).headers

@@ -166,8 +166,11 @@ def cors_headers(call: S3Call, account: str | None = None, *, is_refused: bool =
     if rules is None:
         found = default_headers(call.settings.default_cors_origins, origin, call.method)
     else:
-        rule = rules.rule_for(origin, call.method)
-        found = {} if rule is None else rule.response_headers(origin)
+        # As in AWS, the headers of a preflight select the rule in any request. A page cannot set them.
+        method = call.header("access-control-request-method") or call.method
+        requested = names_in(call.header("access-control-request-headers") or "") or ()
+        rule = rules.rule_for(origin, method, requested)
+        found = {} if rule is None else rule.response_headers(origin, requested)
     has_signature = call.signed is not None or (is_refused and is_signed(call.environ))
     return with_credentials(found, call.environ, call.settings, has_signature=has_signature)
 
