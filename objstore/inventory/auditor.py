@@ -18,12 +18,11 @@ def auditor_of(
     kind: DatabaseKind, context: DaemonContext[AccountAuditorSettings] | DaemonContext[ContainerAuditorSettings]
 ) -> DatabaseAuditor:
     logger = logging.getLogger(f"objstore.{context.name}")
-    confirmation = PeerConfirmation.of(context.cluster, kind.server)
+    cluster = context.cluster
+    confirmation = PeerConfirmation.of(cluster, kind.server)
     return DatabaseAuditor(
         context.name,
-        Databases(
-            kind, logger, idle_connections=IDLE_CONNECTIONS_PER_PASS, stored_format=context.cluster.stored_format
-        ),
+        Databases(kind, logger, idle_connections=IDLE_CONNECTIONS_PER_PASS, stored_format=cluster.stored_format),
         context.devices,
         logger,
         verify_s=context.settings.verify_s,

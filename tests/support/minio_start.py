@@ -40,10 +40,10 @@ class Container:
         self.environ = image_environ(folder)
         self.within = ()
         if store == "minio":
-            self._program = tools.from_conda_forge("minio", MINIO)
+            self.program = tools.from_conda_forge("minio", MINIO)
             self.environ |= {"MINIO_UPDATE": "off", "MINIO_CI_CD": "1"}
         else:
-            self._program = IMAGE / "docker-entrypoint.sh"
+            self.program = IMAGE / "docker-entrypoint.sh"
             self.environ |= {"OBJSTORE_NODE_PORT": str(self.ports.first + 10), "OBJSTORE_PART_POWER": "4"}
 
     def __enter__(self):
@@ -60,9 +60,9 @@ class Container:
         return Client(self.address, Signer(*keys, region) if keys else None)
 
     @contextmanager
-    def running(self, *words, is_ready=None, **variables):
+    def running(self, *words, is_ready=None, host="127.0.0.1", **variables):
         """Runs `WORDS --address … --console-address …` until it responds, and stops it afterwards."""
-        command = self._command(words)
+        command = self._command(words, host)
         environ = self.environ | {name: str(value) for name, value in variables.items()}
         with (
             (self.folder / "output").open("wb") as output,
@@ -83,9 +83,9 @@ class Container:
         done = subprocess.run(self._command(words), env=self.environ, **options)
         return done.returncode, done.stdout + done.stderr
 
-    def _command(self, words):
-        addresses = ["--address", "{}:{}".format(*self.address), "--console-address", f"127.0.0.1:{self.console_port}"]
-        return [*self.within, self._program, *map(str, words), *addresses]
+    def _command(self, words, host="127.0.0.1"):
+        addresses = ["--address", f"{host}:{self.address[1]}", "--console-address", f"{host}:{self.console_port}"]
+        return [*self.within, self.program, *map(str, words), *addresses]
 
     def _is_ready(self):
         return self.client().get("/minio/health/cluster").status == 200

@@ -23,6 +23,7 @@ from objstore.s3.protocol.cors_rules import RULES_MAX, CorsRule, CorsRules, defa
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.settings import S3Settings
+from objstore.s3.standard_messages import NoCorsRuleMatches
 
 STORED = "objstore-cors"
 _DOCUMENT_BYTES_MAX = 64 << 10
@@ -98,7 +99,7 @@ def preflight(call: S3Call, account: str | None) -> Response:
         raise S3Error("AccessForbidden", "The bucket has no CORS rules.")
     rule = None if headers is None else rules.rule_for(origin, method, headers)
     if rule is None or headers is None:
-        raise S3Error("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
+        raise NoCorsRuleMatches("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
     return _preflight_response(call, rule.response_headers(origin, headers), headers)
 
 
@@ -165,8 +166,11 @@ def cors_headers(call: S3Call, account: str | None = None, *, is_refused: bool =
     if rules is None:
         found = default_headers(call.settings.default_cors_origins, origin, call.method)
     else:
-        rule = rules.rule_for(origin, call.method)
-        found = {} if rule is None else rule.response_headers(origin)
+        # As in AWS, the headers of a preflight select the rule in any request. A page cannot set them.
+        method = call.header("access-control-request-method") or call.method
+        requested = names_in(call.header("access-control-request-headers") or "") or ()
+        rule = rules.rule_for(origin, method, requested)
+        found = {} if rule is None else rule.response_headers(origin, requested)
     has_signature = call.signed is not None or (is_refused and is_signed(call.environ))
     return with_credentials(found, call.environ, call.settings, has_signature=has_signature)
 
