@@ -77,7 +77,7 @@ def test_s3transfer(host):
         results = host.pytest(
             f"--rootdir={folder}", folder / "tests/integration", *without(expected.S3TRANSFER_LEFT_OUT)
         )
-    check(results, (), 70)
+    check(results, (), 73)
 
 
 def test_minio_go(host):
@@ -85,7 +85,7 @@ def test_minio_go(host):
     variables = {"SERVER_ENDPOINT": ADDRESS, "ACCESS_KEY": ACCESS_KEY, "SECRET_KEY": SECRET_KEY, "MINT_MODE": "full"}
     with host.serving(as_minio=True):
         results = host.mint(program, ENABLE_HTTPS="1", ENABLE_KMS="1", RUN_ON_FAIL="1", **variables)
-    check(results, expected.MINIO_GO, 120)
+    check(results, expected.MINIO_GO, 146)
 
 
 def test_pyarrow(host):
