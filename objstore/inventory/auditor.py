@@ -9,7 +9,8 @@ from objstore.daemon.context import DaemonContext
 from objstore.daemon.database_auditor import AccountAuditorSettings, ContainerAuditorSettings, DatabaseAuditor
 from objstore.daemon.database_formats import FormatUpkeep
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
-from objstore.db.database import DatabaseKind, Databases
+from objstore.db.database import Databases
+from objstore.db.kind import DatabaseKind
 from objstore.inventory.audits import has_peers
 from objstore.inventory.formats import PeerConfirmation
 
