@@ -181,6 +181,11 @@ def few_partitions(patient):
     patient.start("abcd")
 
 
+def undecided_grants(patient):
+    patient.start("a", replicas=1)
+    assert objstore("config", "set", patient.directory, "minio_defaults=yes")[0] == 0
+
+
 def readable_secrets(patient):
     patient.create().directory.swift_conf.chmod(0o644)
 
@@ -229,6 +234,7 @@ REPAIRS = {
     "doctor: new drive": ("doctor", "objstore drive replace", new_drive_at_the_old_place),
     "doctor: lost links": ("doctor", "or name their paths", lost_links),
     "doctor: secrets": ("doctor", "chmod", readable_secrets),
+    "doctor: grants": ("doctor", "minio_grants=yes", undecided_grants),
     "doctor: rings": ("doctor", "if that is the current ring", different_rings),
     "doctor: lost copy": ("doctor", "start a stopped one", lost_copy),
 }

@@ -92,12 +92,12 @@ def test_every_origin_may_send_requests(plain, target):
     headers = preflight(plain, target)
     assert "PUT" in headers["access-control-allow-methods"]
     assert headers["access-control-allow-headers"].lower() == "content-type"
-    # MinIO lets every page send cookies. Here, only an origin that the operator has named may.
+    # MinIO lets every page send cookies. Here, that needs a named origin or a signature.
     expected = (ORIGIN, "true") if plain.store == "minio" else ("*", None)
     assert (headers["access-control-allow-origin"], headers.get("access-control-allow-credentials")) == expected
     for client in plain.client(*DEFAULT_KEYS), plain.client("minioadmin", "a wrong secret"):
         headers = client.get(target, {"Origin": ORIGIN}).headers
-        assert headers["access-control-allow-origin"] == expected[0]
+        assert headers["access-control-allow-origin"] == ORIGIN
         assert "etag" in headers["access-control-expose-headers"].lower()
 
 
