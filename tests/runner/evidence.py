@@ -1,6 +1,7 @@
 """Writes doc/evidence.md from the records of the test runs: python -m tests.runner.evidence [--since COMMIT]
 
 Only results of the checkout's commit count, or those since COMMIT. Results with uncommitted changes never count.
+The section on the damage campaign is kept as it is, because that campaign takes many hours and has no such records.
 """
 
 import argparse
@@ -14,6 +15,7 @@ from tests.support import prose
 PAGE = parts.ROOT / "doc" / "evidence.md"
 COUNTS = ("seeds", "mutations", "crash states")
 _NAMED = 8
+_CAMPAIGN = "\n## The damage campaign\n"
 _NOTES = {
     "program": ("Programs of other projects", "The tests required these, or an environment that contains them:"),
     "upgrade": ("Upgrades", "These upgrades passed:"),
@@ -122,7 +124,8 @@ def main(words):
     complete = [results.PartRecord(results.COMPLETE, part, commits) for part in parts.all_parts()]
     if not any(record.attempts for record in (*default, *complete)):
         parser.error("no test has run on this commit; run ./bin/runtests --all, or name an earlier commit with --since")
-    PAGE.write_text(page(default, complete))
+    _, heading, campaign = PAGE.read_text().partition(_CAMPAIGN)
+    PAGE.write_text(page(default, complete) + heading + campaign)
 
 
 if __name__ == "__main__":
