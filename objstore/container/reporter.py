@@ -23,6 +23,7 @@ from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.http.headers import title
 from objstore.core.names import BackendPath
 from objstore.db.container.broker import ContainerBroker, ContainerStat
+from objstore.db.replication.summary import build_together
 from objstore.http.status import is_success
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import MachineLoad
@@ -137,6 +138,7 @@ class CountReporter:
             green.sleep(rest_s)
 
     def _report_some(self, changed: Sequence[tuple[BackendPath, ContainerBroker]]) -> None:
+        self._build(changed)
         due: dict[ContainerBroker, tuple[BackendPath, ContainerStat]] = {}
         for path, broker in changed:
             began_s = green.monotonic()
@@ -157,6 +159,14 @@ class CountReporter:
             with self._logging_errors(path):
                 if not self._is_closed:
                     self.report(path, broker)
+
+    def _build(self, changed: Sequence[tuple[BackendPath, ContainerBroker]]) -> None:
+        """Builds the files of new containers, so that those of one drive share their syncs."""
+        for path in {path.device: path for path, _ in changed}.values():
+            databases = [broker.database for each, broker in changed if each.device == path.device]
+            with self._logging_errors(path, "new databases not built yet"):
+                if not self._is_closed:
+                    build_together(databases[0].shared, [each.location for each in databases])
 
     def _report_shards(self, shards: ShardUpkeep, reports: list[Report]) -> Iterable[ContainerBroker]:
         return shards.report_many(self._batches.announce(reports) if self._batches else reports)

@@ -20,6 +20,7 @@ from objstore.db import metadata as meta
 from objstore.db.container.broker import ContainerBroker, ContainerStat
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.wsgi.request import Request
+from objstore.wire import name_claim
 from objstore.wire.container_change import may_create
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.update_targets import UpdateTarget
@@ -51,6 +52,8 @@ class ContainerService:
 
     def note_change(self, path: BackendPath, broker: ContainerBroker) -> None:
         """Records that a container may have to be reported to its account."""
+        if path.account == name_claim.ACCOUNT:  # Nothing needs these counts soon, and a report costs a commit.
+            return
         is_shard = path.account is not None and path.account.startswith(SHARDS_PREFIX)
         if (reports := is_shard and self.shard_reports or self.reports) is not None:
             reports.note(path, broker)

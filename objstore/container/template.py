@@ -1,34 +1,26 @@
-"""Creates container databases as copies of an empty one in memory.
+"""Creates container databases from a blank (db/blanks.py).
 
-Building the schema of a new file, and parsing it again for the first read, costs more than writing and syncing the
-file. The template's connection does both once. It also provides the stat row and the summary of each copy, so that
-neither the request nor a daemon has to open the new database.
+The blank also provides the stat row and the summary, so that neither the request nor a daemon has to open the new
+database.
 """
 
 from __future__ import annotations
 
 import os
-import weakref
 
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db import page_checksums
-from objstore.db.connection import connect
-from objstore.db.container import schema
-from objstore.db.container.broker import ContainerBroker, ContainerStat, insert_stat, new_replica_id
+from objstore.db.blanks import write_image
+from objstore.db.container.broker import ContainerBroker, ContainerStat, insert_creation, read_info
+from objstore.db.container.creation import ContainerCreation
+from objstore.db.database import Database
 from objstore.db.location import CONTAINERS
 from objstore.db.replication.summary import read_overview, store
 from objstore.db.saved_settings import settings_of_stat
-from objstore.runtime.disk.sql import Connection
 
 
 class ContainerTemplate:
-    """The template of one process. Only the event loop may use it."""
-
-    def __init__(self) -> None:
-        self._connections: dict[bool, Connection] = {}
-
     def create(
         self,
         broker: ContainerBroker,
@@ -37,35 +29,34 @@ class ContainerTemplate:
         timestamp: Timestamp,
         policy_index: int,
         items: meta.Metadata,
+        *,
+        may_log: bool = False,
     ) -> ContainerStat | None:
         """Creates a container's database and returns its stat row, or returns None if the database already exists.
 
-        timestamp: The time of the PUT, which is also the creation time. With the time of each server's own clock, the
-        replicas of every new container would differ.
+        may_log: The database may stay unbuilt (db/unbuilt.py), if the format has a row journal.
         """
-        has_checksums = broker.database.shared.stored_format >= CHECKSUMS_FORMAT
-        connection, new_id = self._connection(has_checksums), new_replica_id(broker.database)
-        connection.execute("BEGIN")
-        try:
-            insert_stat(connection, account, container, timestamp, timestamp, policy_index, new_id, items)
-            image, overview = connection.serialize(), read_overview(connection, CONTAINERS)
-        finally:
-            connection.rollback()  # A DELETE would leave this container's metadata in the pages of the next one.
-        assert overview is not None, "a new container has no shard ranges"
+        database, creation = broker.database, ContainerCreation(account, container, timestamp, policy_index, items)
+        stat = _create_unbuilt(database, creation) if may_log and database.shared.uses_journal else None
+        return stat or _create_file(database, creation)
 
-        def fill(fd: int, path: str) -> None:
-            broker.database.shared.fs.write(fd, image)
-            if has_checksums:
-                page_checksums.stamp(path, image)
-            store(path, os.fstat(fd).st_ino, overview)
 
-        return overview.stat if broker.database.create_file(fill, settings_of_stat(overview.stat, -1)) else None
+def _create_unbuilt(database: Database, creation: ContainerCreation) -> ContainerStat | None:
+    with database.shared.unbuilt.blanks.transaction(has_checksums=True) as blank:
+        insert_creation(blank.connection, creation, "")
+        stat = read_info(blank.connection)
+    return stat if database.create_unbuilt(creation.record, settings_of_stat(stat, -1)) else None
 
-    def _connection(self, has_checksums: bool) -> Connection:
-        if (connection := self._connections.get(has_checksums)) is None:
-            connection = self._connections[has_checksums] = connect(":memory:", create=True)
-            weakref.finalize(self, connection.close)
-            if has_checksums:
-                connection.enable_checksums()
-            schema.create_tables(connection)
-        return connection
+
+def _create_file(database: Database, creation: ContainerCreation) -> ContainerStat | None:
+    has_checksums = database.shared.stored_format >= CHECKSUMS_FORMAT
+    with database.shared.unbuilt.blanks.transaction(has_checksums=has_checksums) as blank:
+        insert_creation(blank.connection, creation, database.location.new_replica_id())
+        image, overview = blank.connection.serialize(), read_overview(blank.connection, CONTAINERS)
+    assert overview is not None, "a new container has no shard ranges"
+
+    def fill(fd: int, path: str) -> None:
+        write_image(database.shared.fs, fd, path, image, has_checksums=has_checksums)
+        store(path, os.fstat(fd).st_ino, overview)
+
+    return overview.stat if database.create_file(fill, settings_of_stat(overview.stat, -1)) else None

@@ -13,6 +13,7 @@ The account and container brokers are built on this module. It keeps these rules
   read waits for 0.1 s and then returns the committed state, because stale reads are allowed.
 - A *preview* merges the pending rows in a transaction that is rolled back, so it writes nothing. It serves a view while
   few rows are pending, and any query on a full drive. A logged change is a preview whose effect is appended as records.
+- A new container may be *unbuilt* (db/unbuilt.py). Appends and previews serve it, and all else builds its file first.
 - If SQLite or a missing stat row shows that a database is damaged, it is quarantined at once and Corrupt is raised.
 - Every change of the settings is then written to their second copy (db/second_copy.py), without a sync.
 - While a partition power is raised, a database may be in the partition of another power, and may move at any time
@@ -30,7 +31,7 @@ import sqlite3
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
@@ -77,6 +78,7 @@ from objstore.db.pending.tail import Tail, Tails
 from objstore.db.pending.unmerged import UnmergedRecords, UnmergedSizes
 from objstore.db.quarantine import quarantine
 from objstore.db.second_copy import SavedSettings
+from objstore.db.unbuilt import NeedsFile, UnbuiltDatabases
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import REPAIR_FLOOR, BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
@@ -153,6 +155,7 @@ class Databases:
         self.stored_format = stored_format
         self.logger = logger
         self.fs = fs or GreenFs()
+        self.unbuilt = UnbuiltDatabases(kind, self.fs)
         self._evicted: deque[Handle] = deque()
         self.handles = Handles(idle_connections, self._evicted.append)
         self.tails = Tails(evict=lambda tail: self.threads.release_later(tail.device_path, tail.close))
@@ -240,11 +243,17 @@ class Database:
     def exists(self) -> bool:
         return bool(self.files())
 
-    def files(self) -> list[str]:
-        """Calls Location.files() in a thread of the drive."""
+    def files(self, *, builds: bool = True) -> list[str]:
+        """Calls Location.files() in a thread of the drive. An unbuilt database is built first, or else has no files."""
         location = self.location
-        files = self.read_in_thread(location.files)
-        return self.files() if not files and self._has_left(location) else files
+        try:
+            files = self.read_in_thread(_files, location)
+        except NeedsFile:
+            if not builds:
+                return []
+            self._build(location)
+            return self.files()
+        return self.files(builds=builds) if not files and self._has_left(location) else files
 
     def current(self) -> str | None:
         """Calls Location.current() in a thread of the drive."""
@@ -306,7 +315,7 @@ class Database:
         try:
             return self._read_handle(function, path, fresh)
         except InsufficientStorage:
-            if path not in (None, self.current()):
+            if path is not None and path != self.current():
                 return self._read_handle(function, path, False)  # Pending rows belong to the current file.
         shared, location = self.shared, self.location
         with shared.writers.held(location.directory, LOCK_TIMEOUT_S), disk_errors(location.device):
@@ -360,7 +369,11 @@ class Database:
                         self.update_copy(settings._replace(id=saved.id, max_row=saved.max_row))
                 return value
 
-            return self._preview(change, synced_bytes, used)
+            try:
+                return self._preview_file(change, synced_bytes, used)
+            except NeedsFile:
+                with _or_merge():
+                    return shared.unbuilt.log(location, function, PREVIEW_BYTES_MAX, changes_settings=changes_settings)
 
         with suppress(_NeedsWrite), disk_errors(location.device), _holding_tail(shared, location) as kept:
             run, path = shared.threads.run_short, location.device_path
@@ -437,7 +450,11 @@ class Database:
         shared, location = self.shared, self.location
         if not shared.uses_journal:
             # A group's members share one outcome, so their location must be the same and must not change.
-            return shared.appends.append(Database(shared, location), records, is_batch=is_batch)
+            append_to_file = partial(shared.appends.append, Database(shared, location), records, is_batch=is_batch)
+            with suppress(NotFound):
+                return append_to_file()
+            self._build(location)  # The format may just have been lowered.
+            return append_to_file()
         append = JournalAppend(location, b"".join(records))
         shared.journal_appends.append(location.device_path, [append], is_batch=is_batch)
         if append.size is None:
@@ -463,6 +480,12 @@ class Database:
             with suppress(NotFound, LockTimeout, InsufficientStorage):
                 self.write(lambda connection: None)  # It writes the second copy.
         return is_created
+
+    def create_unbuilt(self, record: bytes, settings: SavedSettings) -> bool:
+        """Creates the database as a record in the row journal. Returns False if the drive has any trace of it."""
+        shared, location = self.shared, self.location
+        with disk_errors(location.device):
+            return shared.threads.run_short(location.device_path, shared.unbuilt.create, location, record, settings)
 
     def create_file(self, fill: Callable[[int, str], None], settings: SavedSettings | None = None) -> bool:
         """Works like create(). fill() gets the descriptor and the path of an empty file, in a native thread.
@@ -503,6 +526,19 @@ class Database:
         with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
             return self._retry_on_lock_conflict(try_once, timeout_s)
 
+    def name_first_file(self, source: str, target: str) -> bool:
+        """Durably renames a file to the database's first one, unless it exists. The caller holds `.lock`. Blocks."""
+        fs, location = self.shared.fs, self.location
+        rows = journal.journal_of(location)
+        with rows.locked(fs) if self.shared.uses_journal or rows.is_in_use else nullcontext():
+            if rows.unbuilt_place(location) == location or location.current() is not None:
+                return False
+            if self._follows and _elsewhere(location):
+                return False
+            fs.rename(source, target)
+        fs.sync_directory(location.directory)
+        return True
+
     def quarantine(self, path: str, reason: str) -> Corrupt:
         """Quarantines the database, and returns the error for the caller to raise."""
 
@@ -532,8 +568,16 @@ class Database:
     def _has_left(self, location: Location) -> bool:
         """Returns whether the database has moved from a location where it was not found, and follows it if so."""
         if self._follows and self.location is location:
-            self.location = self.read_in_thread(location.elsewhere) or self.location
+            self.location = self.read_in_thread(_elsewhere, location) or self.location
         return self.location is not location
+
+    def _build(self, location: Location) -> None:
+        """Builds the database's file, if it has none yet."""
+        with disk_errors(location.device):
+            try:
+                self.shared.threads.run_short(location.device_path, self.shared.unbuilt.build, [location])
+            except sqlite3.Error as error:
+                raise self._translate_error(error, location.new_path) from error
 
     def _retry_in_thread(
         self,
@@ -546,10 +590,13 @@ class Database:
         The function appends the path of the file that it uses to its argument. A failure is raised as a domain error.
         """
         used = [self.location.new_path]
-        try:
-            return retry_while_busy(partial(run, partial(function, used)), green.sleep, timeout_s)
-        except (sqlite3.Error, Busy, MissingStat, FileNotFoundError) as error:
-            raise self._translate_error(error, used[-1]) from error
+        while True:
+            try:
+                return retry_while_busy(partial(run, partial(function, used)), green.sleep, timeout_s)
+            except NeedsFile:
+                self._build(self.location)
+            except (sqlite3.Error, Busy, MissingStat, FileNotFoundError) as error:
+                raise self._translate_error(error, used[-1]) from error
 
     def _drop(self, handle: Handle) -> None:
         """Closes a handle after an error. A handle that was left in a transaction must not be used again."""
@@ -701,6 +748,15 @@ class Database:
         synced_bytes: See pending.read_durable(). It is None for a preview that must succeed whatever it costs. Any
         other raises _NeedsWrite if a merge would be cheaper.
         """
+        try:
+            return self._preview_file(function, synced_bytes, used)
+        except NeedsFile:
+            if synced_bytes is None:
+                return self.shared.unbuilt.preview(self.location, function, math.inf)
+            with _or_merge():
+                return self.shared.unbuilt.preview(self.location, function, PREVIEW_BYTES_MAX)
+
+    def _preview_file(self, function: Callable[[Handle], T], synced_bytes: int | None, used: list[str]) -> T:
         shared, kind = self.shared, self.shared.kind
         handle, sizes = self._begin(used, is_volatile=True)
         connection, location, in_file, in_journal = handle.connection, self.location, b"", b""
@@ -749,7 +805,7 @@ class Database:
 
     def _open(self, location: Location, path: str | None, used: list[str]) -> Handle:
         # The directory may have moved since the caller listed its files.
-        files = location.files() if path is None else [f"{location.directory}/{os.path.basename(path)}"]
+        files = _files(location) if path is None else [f"{location.directory}/{os.path.basename(path)}"]
         if not files:
             raise NotFound(location.hash)
         used.append(found := files[-1])
@@ -836,17 +892,40 @@ class Database:
             finally:
                 os.close(fd)
             with fs.lock(location.lock_path, LOCK_TIMEOUT_S):
-                if location.current() is not None or (self._follows and location.elsewhere()):
-                    return False
                 if second_copy.has_vanished(location) and not damage.marker_times(fs, location):
                     damage.mark(fs, location, damage.Loss.SETTINGS)  # The new file must not hide that.
-                fs.rename_durable(temporary, location.new_path)
+                if not self.name_first_file(temporary, location.new_path):
+                    return False
                 if settings is not None and self.shared.creates_copies:
                     second_copy.update(fs, location, settings)
         finally:
             fs.unlink(temporary)
         location.note_change()
         return True
+
+
+def _files(location: Location) -> list[str]:
+    """Works like Location.files(), but raises NeedsFile for an unbuilt database."""
+    if files := location.files():
+        return files
+    if journal.journal_of(location).unbuilt_place(location) == location:
+        raise NeedsFile
+    return location.files()  # It may have been built since the first look.
+
+
+def _elsewhere(location: Location) -> Location | None:
+    """Works like Location.elsewhere(), and also finds an unbuilt database."""
+    found = journal.journal_of(location).unbuilt_place(location)
+    return found if found not in (None, location) and not location.files() else location.elsewhere()
+
+
+@contextmanager
+def _or_merge() -> Iterator[None]:
+    """Leaves the work to a merge if an unbuilt database needs its file for it."""
+    try:
+        yield
+    except NeedsFile:
+        raise _NeedsWrite(is_old=False) from None
 
 
 def _exists(path: str) -> bool:

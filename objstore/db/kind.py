@@ -23,6 +23,8 @@ class DatabaseKind:
     migrate: Adds those tables and columns inside an open transaction.
     is_costly: Returns whether a merge of these rows has to read the whole table.
     read_settings: Returns what the second copy should hold, given what it holds.
+    create_tables: Creates the schema in an empty database.
+    insert_creation: Inserts the stat row, given the parsed record of the creation (db/unbuilt.py) and the replica's ID.
     """
 
     datadir: str
@@ -34,3 +36,5 @@ class DatabaseKind:
     migrate: Callable[[Connection], None]
     is_costly: Callable[[Connection, Sequence[Any]], bool] = lambda connection, rows: False
     read_settings: Callable[[Connection, SavedSettings | None], SavedSettings | None] = lambda connection, known: None
+    create_tables: Callable[[Connection], None] = lambda connection: None
+    insert_creation: Callable[[Connection, Any, str], None] = lambda connection, creation, replica_id: None

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import os
 import re
+import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
@@ -68,6 +69,9 @@ class Location:
     def new_path(self) -> str:
         """The path that a newly created database gets."""
         return f"{self.directory}/{self.hash}.db"
+
+    def new_replica_id(self) -> str:
+        return f"{uuid.uuid4()}-{self.device}"
 
     def files(self) -> list[str]:
         """Returns the paths of the database files, oldest first. There are two during sharding, else at most one."""

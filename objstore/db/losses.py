@@ -122,8 +122,9 @@ def look(database: Database) -> FirstLook:
     if not is_verified and (shared.creates_copies or second_copy.exists(location)):
         if (path := location.current()) is not None:
             signature = _signature(path)
-        elif second_copy.has_vanished(location) and not damage.marker_times(shared.fs, location):
-            damage.mark(shared.fs, location, Loss.SETTINGS)
+        elif second_copy.has_vanished(location) or shared.unbuilt.is_older_than_copy(location):
+            if not damage.marker_times(shared.fs, location):
+                damage.mark(shared.fs, location, Loss.SETTINGS)
     return damage.loss_of(shared.fs, location), signature
 
 

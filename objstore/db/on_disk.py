@@ -1,21 +1,23 @@
 """Finds the databases on a drive, for the passes of daemons. All functions only read, block, and run in native threads.
 
-Directories without a database are included, so that a daemon can remove what is left in them. Names that are not a
-partition, suffix or hash are skipped. See doc/formats/names.md.
+Directories without a database are included, so that a daemon can remove what is left in them. So are unbuilt databases
+(db/unbuilt.py), which may have no directory. Names that are not a partition, suffix or hash are skipped. See
+doc/formats/names.md.
 """
 
 from __future__ import annotations
 
 import hashlib
 import os
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from objstore.core.change_tokens import TOKEN_BYTES, UNSTABLE
 from objstore.core.part_power import overlapping, partition_at
+from objstore.db import location as directories
 from objstore.db.location import Location
 from objstore.db.location import is_hash as is_hash
-from objstore.db.location import locations as locations
-from objstore.db.location import partitions as partitions
 from objstore.db.pending import journal
 from objstore.runtime.disk.change_tokens import change_token_of
 
@@ -40,13 +42,41 @@ class FileSignature(NamedTuple):
         return abs(now_s - self.newest_ns / 1e9) >= _TICK_S
 
 
+def partitions(device_path: str, datadir: str) -> list[int]:
+    """Returns the partitions that have a directory or an unbuilt database, in order."""
+    unbuilt = {int(each.partition) for each in journal.journal_at(device_path, datadir).unbuilt()}
+    return sorted(unbuilt.union(directories.partitions(device_path, datadir)))
+
+
+def locations(device_path: str, datadir: str, partition: int) -> Iterator[Location]:
+    """Yields the databases of a partition, by suffix and hash."""
+    unbuilt = [each for each in journal.journal_at(device_path, datadir).unbuilt() if each.partition == str(partition)]
+    found = directories.locations(device_path, datadir, partition)
+    yield from sorted({*unbuilt, *found}, key=lambda each: each.directory) if unbuilt else found
+
+
+def exists(location: Location) -> bool:
+    """Returns whether there is a database, built or not."""
+    return journal.journal_of(location).unbuilt_place(location) == location or bool(location.files())
+
+
 def change_tokens(device_path: str, datadir: str, numbers: Iterable[int], now_s: float) -> list[bytes]:
     """Returns the change token (runtime/disk/change_tokens.py) of each partition, whether or not its directory exists.
 
     A token changes with every change of a database in the partition, because each writer calls Location.note_change().
-    `now_s` is the wall-clock time.
+    An unbuilt database may have no directory, so its records are part of the token. `now_s` is the wall-clock time.
     """
-    return [change_token_of(f"{device_path}/{datadir}/{number}", now_s) for number in numbers]
+    rows, unbuilt = journal.journal_at(device_path, datadir), defaultdict(list)
+    for location in rows.unbuilt():
+        unbuilt[int(location.partition)].append((location.hash, rows.peek(location)))
+
+    def token_of(number: int) -> bytes:
+        token = change_token_of(f"{device_path}/{datadir}/{number}", now_s)
+        if number not in unbuilt or token == UNSTABLE:
+            return token
+        return hashlib.blake2b(token + repr(unbuilt[number]).encode(), digest_size=TOKEN_BYTES).digest()
+
+    return list(map(token_of, numbers))
 
 
 def locations_under_any_power(device_path: str, datadir: str, partition: int, power: int) -> Iterator[Location]:
@@ -68,7 +98,7 @@ def file_signature(location: Location) -> FileSignature | None:
     try:
         paths = location.files()
         status = [os.stat(path) for path in paths]
-        if not status:
+        if not (status or exists(location)):
             return None
         try:
             status.append(os.stat(location.pending_path))
@@ -78,7 +108,7 @@ def file_signature(location: Location) -> FileSignature | None:
     except OSError:
         return None
     files = [(each.st_ino, each.st_size, each.st_mtime_ns) for each in status] + [(0, *rows)] * bool(rows.size)
-    return FileSignature(tuple(files), max(time_ns for _, _, time_ns in files))
+    return FileSignature(tuple(files), max(time_ns for _, _, time_ns in files)) if files else None
 
 
 def contents(found: Iterable[Location]) -> bytes:

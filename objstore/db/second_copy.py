@@ -9,7 +9,8 @@ therefore never ahead of an intact database, and proves a loss if the database i
 It is overwritten in place and not synced. A power failure can thus leave it outdated or invalid, until the database is
 next inspected (db/losses.py). Its path does not depend on the partition.
 
-The functions block. Writers hold the lock of the database's directory, and readers need none.
+The functions block. Writers hold the lock of the database's directory, or that of the row journal while the database is
+unbuilt. Readers need none.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from objstore.core.part_power import HASH_BITS, is_partition_of
 from objstore.db import damage
 from objstore.db import metadata as meta
 from objstore.db.location import ACCOUNTS, CONTAINERS, Location
+from objstore.db.pending.journal import journal_of
 from objstore.runtime.disk.fs import Fs
 
 DIRECTORY = "settings"
@@ -151,7 +153,11 @@ def hashes(drive: str, datadir: str) -> list[str]:
 
 def has_vanished(location: Location) -> bool:
     """Returns whether the drive has a copy, but no database. It looks twice, because databases come and go."""
-    return all(exists(location) and not (location.files() or has_twin(location)) for _ in range(2))
+
+    def is_present() -> bool:
+        return bool(journal_of(location).unbuilt_place(location) or location.files() or has_twin(location))
+
+    return all(exists(location) and not is_present() for _ in range(2))
 
 
 def has_twin(location: Location) -> bool:

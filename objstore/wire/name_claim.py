@@ -4,7 +4,7 @@
         the headers of a row's PUT (container_update.py)
     201    the row is durable, and was the only live row that begins with <name>/
     409    nothing has changed; the body is the JSON listing of the rows that begin with <name>/
-    404    there is no database, or it has shard ranges
+    404    the database has shard ranges, or is missing and cannot be created as a record in the row journal
     405    from other servers
 
 The check and the write are one transaction. See doc/decisions/0020-bucket-names.md.
@@ -13,6 +13,8 @@ The check and the write are one transaction. See doc/decisions/0020-bucket-names
 from __future__ import annotations
 
 CLAIM = "CLAIM"
+ACCOUNT = ".buckets"
+"""The account of the containers that hold the claims."""
 
 
 def rival_prefix(row_name: str) -> str:

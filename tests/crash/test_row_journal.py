@@ -6,16 +6,19 @@ from pathlib import Path
 
 import pytest
 
+from objstore.container.template import ContainerTemplate
 from objstore.core.listing import Selection
 from objstore.core.part_power import partition_at
+from objstore.db import losses
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
 from objstore.db.maintenance.lowering import lower_drive
 from objstore.db.pending import journal
+from objstore.db.replication.summary import build_together
 from objstore.replication.databases.relocation import relocate
 from objstore.runtime.disk.fs import Fs
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
-from tests.support.databases import LOGGER, NOW, SECRETS, device, row
+from tests.support.databases import LOGGER, NOW, SECRETS, device, row, time_of
 
 POWER = 3
 
@@ -59,6 +62,41 @@ def changing(change, stored_format=6):
     return run
 
 
+def create(broker, name="a"):
+    ContainerTemplate().create(broker, "A", name, NOW, 0, {}, may_log=True)
+
+
+def unbuilt(*buckets):
+    def prepare(place):
+        for bucket in buckets:
+            with closing((broker := broker_at(place, bucket)).database.shared):
+                create(broker, bucket)
+                broker.add(row("old", deleted=int(bucket == "a")))
+                assert not broker.database.location.files()
+
+    return prepare
+
+
+def states(place):
+    """Returns the state and the loss of each bucket. The state is False if it has no database."""
+    found = []
+    for bucket in "ab":
+        with closing((broker := broker_at(place, bucket)).database.shared):
+            loss = losses.inspect(broker.database)
+            names = broker.exists and [each.name for each in broker.live_rows(Selection(99), 0)]
+            found.append((broker.exists and (broker.info().is_deleted, names), loss))
+    return found
+
+
+def build(broker):
+    databases, drive = broker.database.shared, broker.database.location.device_path
+    build_together(databases, journal.journal_at(drive, KIND.datadir).unbuilt())
+
+
+def delete(broker):
+    ContainerBroker(broker.database, may_log=True).delete(time_of(50), is_final=True)
+
+
 def lower(broker):
     lower_drive(broker.database.shared, broker.database.location.device_path, POWER)
 
@@ -73,6 +111,9 @@ OPERATIONS = {
     "relocation": Operation(
         changing(lambda broker: relocate(broker.database, POWER + 5, time.time())), listings, with_rows("old")
     ),
+    "creation": Operation(changing(create), states, unbuilt("b")),
+    "deletion while unbuilt": Operation(changing(delete), states, unbuilt("a", "b")),
+    "build": Operation(changing(build), states, unbuilt("a", "b")),
     "lowering": Operation(changing(lower, 5), listings, with_rows("old")),
 }
 

@@ -16,6 +16,13 @@ from objstore.db.pending import journal_file
 from objstore.runtime.disk import prepared
 from tests.damage.contents import log_records, object_path, pending_records
 
+_FRAMES = {
+    journal_file.START: "start",
+    journal_file.ADD: "rows",
+    journal_file.REPLACE: "merge",
+    journal_file.CREATE: "creation",
+}
+
 
 class Region(NamedTuple):
     """Some bytes of a file, or of one of its extended attributes.
@@ -92,8 +99,7 @@ def of_row_journal(path: Path) -> Iterator[Region]:
         if frame.kind == journal_file.REPLACE:
             regions.pop(frame.key, None)
         subject = " ".join(f"{items[0]} {items[1][:16]}" for *_, items in pending_records(frame.data))
-        structure = {journal_file.START: "start", journal_file.ADD: "rows", journal_file.REPLACE: "merge"}[frame.kind]
-        regions.setdefault(frame.key, []).append((structure, subject, start, offset))
+        regions.setdefault(frame.key, []).append((_FRAMES[frame.kind], subject, start, offset))
     stripe = journal_file.STRIPE_BYTES
     for structure, subject, start, end in [*sum(regions.values(), []), ("prepared space", "", offset, offset + 512)]:
         at, size = 2 * start - start % stripe, min(end - start, stripe - start % stripe)

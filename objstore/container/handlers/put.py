@@ -43,7 +43,7 @@ def put_container(service: ContainerService, request: Request, path: BackendPath
     default_index = service.policy_of(request, POLICY_DEFAULT)
     broker = service.broker(path)
     items = service.metadata_of(request, timestamp)
-    result = _put(service, items, path, broker, timestamp, policy_index, default_index)
+    result = _put(service, items, path, broker, timestamp, policy_index, default_index, is_final(request.header))
     later = newer_timestamp_headers(timestamp, result.info, items)
     headers = {POLICY_INDEX: str(result.info.storage_policy_index), **later}
     if result.is_mismatch:
@@ -137,12 +137,16 @@ def _put(
     timestamp: Timestamp,
     policy_index: int | None,
     default_index: int | None,
+    may_log: bool,
 ) -> PutResult:
     service.check_metadata(items)
     fallback = LEGACY_INDEX if default_index is None else default_index
     if not broker.exists:
         index = fallback if policy_index is None else policy_index
         assert path.account is not None and path.container is not None
-        if (info := service.template.create(broker, path.account, path.container, timestamp, index, items)) is not None:
+        info = service.template.create(broker, path.account, path.container, timestamp, index, items, may_log=may_log)
+        if info is not None:
+            if may_log and broker.database.shared.uses_journal:
+                service.note_change(path, broker)  # The reporter builds the file.
             return PutResult(info, is_created=True)
     return broker.put(timestamp, items, service.check_metadata, policy_index, fallback)

@@ -49,8 +49,16 @@ def claim(service: ContainerService, request: Request) -> Response:
     broker = service.broker(path)
     service.node.check_free_space_for(broker.database, request)
     rivals = Selection(service.node.limits.container_listing_limit, prefix=rival_prefix(row.name))
+    assert path.account is not None and path.container is not None
     try:
-        found = broker.add_if_first(row, rivals)
+        try:
+            found = broker.add_if_first(row, rivals)
+        except NotFound:
+            if not (broker.database.shared.uses_journal and service.may_create(request, path.account)):
+                raise
+            names, index = (path.account, path.container), row.storage_policy_index
+            service.template.create(broker, *names, request.timestamp(), index, {}, may_log=True)
+            found = broker.add_if_first(row, rivals)
     except NotFound:
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
     if found is not None:

@@ -6,7 +6,6 @@ doc/formats/databases.md.
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -20,6 +19,7 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
 from objstore.db.container import acknowledged, current, generations, imported_ids, schema, seals, shards, sync_links
+from objstore.db.container.creation import ContainerCreation
 from objstore.db.container.deletion_steps import CLOSED, DELETED, DeletionStep
 from objstore.db.container.listing import OF_POLICY, ListingPage, read_listing, read_page
 from objstore.db.container.moved import move_in, spans_policies
@@ -40,15 +40,26 @@ from objstore.wire.shard_range import ShardRange
 T = TypeVar("T")
 
 
-def _parse_pending(items: tuple[Any, ...]) -> ObjectRow | DeletionStep:
-    return DeletionStep.parse(items) if len(items) == len(DeletionStep._fields) else records.object_row(items)
+_Pending = ObjectRow | DeletionStep | ContainerCreation
+_PARSERS: dict[int, Callable[[tuple[Any, ...]], _Pending]] = {
+    len(each._fields): each.parse for each in (DeletionStep, ContainerCreation)
+}
 
 
-def _rows_among(items: Sequence[ObjectRow | DeletionStep]) -> list[ObjectRow]:
-    return [item for item in items if not isinstance(item, DeletionStep)]
+def _parse_pending(items: tuple[Any, ...]) -> _Pending:
+    return _PARSERS.get(len(items), records.object_row)(items)
 
 
-def _merge_pending(connection: Connection, items: Sequence[ObjectRow | DeletionStep]) -> None:
+def _rows_among(items: Sequence[_Pending]) -> list[ObjectRow]:
+    return [item for item in items if isinstance(item, ObjectRow)]
+
+
+def insert_creation(connection: Connection, creation: ContainerCreation, replica_id: str) -> None:
+    account, container, timestamp, policy_index, items = creation
+    insert_stat(connection, account, container, timestamp, timestamp, policy_index, replica_id, items)
+
+
+def _merge_pending(connection: Connection, items: Sequence[_Pending]) -> None:
     if rows := _rows_among(items):
         merge_object_rows(connection, rows)
     for step in (item for item in items if isinstance(item, DeletionStep)):
@@ -74,6 +85,8 @@ KIND = DatabaseKind(
     migrate=schema.migrate,
     is_costly=_is_costly,
     read_settings=read_container_settings,
+    create_tables=schema.create_tables,
+    insert_creation=insert_creation,
 )
 
 UNSHARDED = "unsharded"
@@ -505,7 +518,7 @@ class ContainerBroker:
         is_checked: The caller has found the listed databases empty, so the counts of the shards are outdated.
         """
         needs_no_check = is_checked or is_confirmed(timestamp.internal)
-        retiring = [] if needs_no_check else self.database.files()[:-1]
+        retiring = [] if needs_no_check else self.database.files(builds=False)[:-1]
         is_retiring_empty = all(self.database.read(is_empty, path=path, fresh=False) for path in retiring)
 
         def change(connection: Connection) -> tuple[DeleteResult, list[bytes] | None]:
@@ -641,7 +654,7 @@ def with_last_report(info: ContainerStat, path: str | None) -> ContainerStat:
 
 
 def new_replica_id(database: Database) -> str:
-    return f"{uuid.uuid4()}-{database.location.device}"
+    return database.location.new_replica_id()
 
 
 def initialize(

@@ -29,6 +29,10 @@ def plain_record(items: tuple[Any, ...]) -> bytes:
     return SEPARATOR + base64.b64encode(pickles.dumps(items))
 
 
+def first_record(data: bytes) -> bytes:
+    return SEPARATOR + data.split(SEPARATOR, 2)[1]
+
+
 def items_of(piece: bytes, *, is_verified: bool = False) -> Any:
     """Returns the tuple of a record, given without its separator. Raises ValueError.
 

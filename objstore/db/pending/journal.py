@@ -16,7 +16,7 @@ import logging
 import os
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -24,7 +24,7 @@ from typing import NamedTuple
 
 from objstore.db.location import Location, locations, partitions
 from objstore.db.pending import journal_file
-from objstore.db.pending.journal_file import ADD, REPLACE, STRIPE_BYTES, WORD_BYTES, Frame
+from objstore.db.pending.journal_file import ADD, CREATE, REPLACE, STRIPE_BYTES, WORD_BYTES, Frame
 from objstore.runtime.disk.bad_blocks import read_around
 from objstore.runtime.disk.errors import NO_SPACE
 from objstore.runtime.disk.fs import Fs
@@ -73,6 +73,7 @@ class _State:
 
     last_word: The end of the last frame, which has its checksum.
     synced_end: The offset up to which this process has synced the file, or 0 if it has not even synced its name.
+    unbuilt: The key of each unbuilt database, by its hash.
     """
 
     salt: bytes
@@ -83,9 +84,17 @@ class _State:
     last_word: bytes = b""
     synced_end: int = 0
     rows: dict[str, _Rows] = field(default_factory=dict)
+    unbuilt: dict[str, str] = field(default_factory=dict)
+
+    def is_unbuilt(self, key: str) -> bool:
+        return self.unbuilt.get(_hash_in(key)) == key
 
     def add(self, frames: Sequence[Frame], end: int, last_word: bytes) -> None:
         for kind, key, data, written_ns in frames:
+            if kind == CREATE:
+                self.unbuilt[_hash_in(key)] = key
+            elif kind == REPLACE and self.is_unbuilt(key):
+                del self.unbuilt[_hash_in(key)]
             if kind == ADD and (rows := self.rows.get(key)) is not None:
                 rows.data += data
                 rows.written_ns, rows.end = written_ns, end
@@ -127,30 +136,67 @@ class RowJournal:
 
         is_durable: Syncs those that another process has written, and that a power failure could still remove.
         """
+        return self._read(fs, location, is_durable)[0]
+
+    def read_unbuilt(self, fs: Fs, location: Location) -> bytes | None:
+        """Returns the durable records of a database that begin with its creation, or None if it has no such records."""
+        data, is_unbuilt = self._read(fs, location, True) if self.unbuilt_place(location) else (b"", False)
+        return data if is_unbuilt else None
+
+    def unbuilt(self) -> list[Location]:
+        """Returns the databases that are unbuilt, or have only just been built. Never writes."""
+        state = self._current()
+        return [] if state is None else list(map(self._location, list(state.unbuilt.values())))
+
+    def unbuilt_place(self, location: Location) -> Location | None:
+        """Returns the one of unbuilt() that has this hash, whatever its partition is."""
+        key = (state := self._current()) and state.unbuilt.get(location.hash)
+        return self._location(key) if key else None
+
+    def _read(self, fs: Fs, location: Location, is_durable: bool) -> tuple[bytes, bool]:
         state = self._current()
         if state is not None and not state.is_regular:
             try:
-                with self._locked(fs):
+                with self.locked(fs):
                     state = self._repaired(fs)
             except OSError as error:  # A full drive still serves its listings.
                 _log.warning("path=%r problem=%s: the row journal cannot be rewritten", self.path, error)
                 state = self._current()
         if state is None:
-            return b""
+            return b"", False
         with self._mutex:
-            rows = state.rows.get(_key(location))
+            rows, is_unbuilt = state.rows.get(key := _key(location)), state.is_unbuilt(key)
             data, end = (bytes(rows.data), rows.end) if rows else (b"", 0)
         if is_durable and end > state.synced_end:
             with suppress(FileNotFoundError):
                 self._sync(fs, state, fs.open_read(self.path))
-        return data + LOST if state.has_loss else data
+        return data + LOST if state.has_loss else data, is_unbuilt
+
+    def create(self, fs: Fs, location: Location, record: bytes, may_create: Callable[[], bool]) -> bool:
+        """Durably adds an unbuilt database, unless it has records or may_create() is false under the lock."""
+        with self.locked(fs):
+            known, key = self._current(), _key(location)
+            if (known is not None and (key in known.rows or location.hash in known.unbuilt)) or not may_create():
+                return False
+            state, fd = self._write(fs, [Frame(CREATE, key, record, time.time_ns())])
+        self._sync(fs, state, fd)
+        return True
+
+    def append_to_unbuilt(self, fs: Fs, location: Location, seen: bytes, data: bytes) -> bool:
+        """Durably appends records if a database has no file, and exactly those that the caller has seen."""
+        with self.locked(fs):
+            if self.read_unrepaired(location) != seen or location.files():
+                return False
+            state, fd = self._write(fs, [Frame(ADD, _key(location), data, time.time_ns())])
+        self._sync(fs, state, fd)
+        return True
 
     def append(self, fs: Fs, appends: Sequence[JournalAppend]) -> None:
         """Durably appends records to those of databases that exist."""
         frames, stored, now_ns = [], [], time.time_ns()
-        with self._locked(fs):
+        with self.locked(fs):
             for each in appends:
-                if os.access(each.location.new_path, os.F_OK) or each.location.files():
+                if os.access(each.location.new_path, os.F_OK) or self._exists(self._current(), each.location):
                     frames.append(Frame(ADD, key := _key(each.location), each.data, now_ns))
                     stored.append((each, key))
             if not frames:
@@ -164,7 +210,7 @@ class RowJournal:
 
     def remove_merged(self, fs: Fs, location: Location, merged: bytes) -> None:
         """Removes a database's first records, which it has committed. After a power failure they may return."""
-        with self._locked(fs):
+        with self.locked(fs):
             if merged and (data := self.read_unrepaired(location)).startswith(merged):
                 os.close(self._write(fs, [Frame(REPLACE, _key(location), data[len(merged) :], time.time_ns())])[1])
 
@@ -178,7 +224,7 @@ class RowJournal:
 
         Merged records must not return after that, because a later replica would take them for new ones.
         """
-        with self._locked(fs):
+        with self.locked(fs):
             if (state := self._current()) is not None and state.is_regular and state.end > state.synced_end:
                 self._sync(fs, state, fs.open_read(self.path))
             yield
@@ -186,7 +232,7 @@ class RowJournal:
     @contextmanager
     def moving(self, fs: Fs, source: Location, target: Location) -> Iterator[None]:
         """Keeps appends out while the caller moves a database. Its records are in both places meanwhile."""
-        with self._locked(fs):
+        with self.locked(fs):
             if self._repaired(fs) is not None:
                 self._sync(
                     fs, *self._write(fs, [Frame(ADD, _key(target), self.read_unrepaired(source), time.time_ns())])
@@ -199,9 +245,10 @@ class RowJournal:
         """Durably removes the journal, unless it has records of existing databases. Returns these databases."""
         if not self.is_in_use:
             return []
-        with self._locked(fs):
+        with self.locked(fs):
             state = self._repaired(fs)
-            waiting = [each for each in map(self._location, list(state.rows) if state else ()) if each.files()]
+            known = map(self._location, list(state.rows) if state else ())
+            waiting = [each for each in known if self._exists(state, each)]
             if not waiting:
                 for path in (self._witness_path, self.path, f"{self.path}.tmp", self._lock_path):
                     if fs.unlink(path):
@@ -226,13 +273,17 @@ class RowJournal:
         finally:
             os.close(fd)
 
+    def _exists(self, state: _State | None, location: Location) -> bool:
+        return (state is not None and state.is_unbuilt(_key(location))) or bool(location.files())
+
     def _location(self, key: str) -> Location:
         partition, _, hash_hex = key.rpartition("/")
         return Location(self._device_path, self._datadir, partition, hash_hex)
 
     # Writing
 
-    def _locked(self, fs: Fs) -> AbstractContextManager[None]:
+    def locked(self, fs: Fs) -> AbstractContextManager[None]:
+        """Keeps the other writers out. A holder of a database's locks may take this one, but not vice versa."""
         if not os.access(self.directory, os.F_OK):
             with suppress(FileExistsError):
                 os.mkdir(self.directory)  # The drive's own directory must not be created.
@@ -299,13 +350,15 @@ class RowJournal:
         """The records of a database that has vanished are kept for a while, because it is usually restored."""
         now_ns = time.time_ns()
         frames = [
-            Frame(ADD, key, bytes(rows.data), rows.written_ns)
+            Frame(CREATE if old.is_unbuilt(key) else ADD, key, bytes(rows.data), rows.written_ns)
             for key, rows in list(old.rows.items())
-            if abs(now_ns - rows.written_ns) < _ORPHANED_AFTER_NS or self._location(key).files()
+            if abs(now_ns - rows.written_ns) < _ORPHANED_AFTER_NS or self._exists(old, self._location(key))
         ]
-        numbers = partitions(self._device_path, self._datadir) if old.has_loss else ()
-        concerned = (each for number in numbers for each in locations(self._device_path, self._datadir, number))
-        return frames + [Frame(ADD, _key(each), LOST, now_ns) for each in concerned if each.files()]
+        if not old.has_loss:
+            return frames
+        place = self._device_path, self._datadir
+        built = (_key(each) for number in partitions(*place) for each in locations(*place, number) if each.files())
+        return frames + [Frame(ADD, key, LOST, now_ns) for key in dict.fromkeys((*old.unbuilt.values(), *built))]
 
     def _create(self, fs: Fs, data: bytes) -> None:
         fs.unlink(temporary := f"{self.path}.tmp")
@@ -335,6 +388,10 @@ def journal_of(location: Location) -> RowJournal:
 
 def _key(location: Location) -> str:
     return f"{location.partition}/{location.hash}"
+
+
+def _hash_in(key: str) -> str:
+    return key.rpartition("/")[2]
 
 
 def _load(fd: int) -> _State:

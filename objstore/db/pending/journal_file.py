@@ -23,8 +23,9 @@ from objstore.runtime.disk.prepared import SECTOR_BYTES, pattern, word_at
 STRIPE_BYTES = 32 << 10
 """The copies are too far apart to share a bad block, and close enough for a hard disk to write both in one turn."""
 WORD_BYTES = SALT_BYTES = 8
-START, ADD, REPLACE = 1, 2, 3
-"""START has the size of one copy. ADD appends records to those of a database, and REPLACE takes their place."""
+START, ADD, REPLACE, CREATE = 1, 2, 3, 4
+"""START has the size of one copy. ADD appends records to those of a database, and REPLACE takes their place. CREATE has
+the first records of a database that is unbuilt (db/unbuilt.py) until the next REPLACE."""
 
 _HEADER = struct.Struct("<8sHHIQ")
 _CRC_BYTES = 4

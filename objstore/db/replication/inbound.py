@@ -178,11 +178,9 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
         return True
 
     def move() -> bool:
-        if location.current() is not None:
+        if not (is_installed := database.name_first_file(own, target)):
             fs.unlink(own)
-            return False
-        fs.rename_durable(own, target)
-        return True
+        return is_installed
 
     return database.shared.threads.run(location.device_path, prepare) and database.locked(move)
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 import os
 import time
 import zlib
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from hashlib import blake2b
@@ -27,7 +28,7 @@ from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
 from objstore.db.container import misplaced, shards
 from objstore.db.container.broker import SYNC_TO, ContainerStat, read_info, with_last_report
-from objstore.db.database import STALE_READ_WAIT_S, Database
+from objstore.db.database import STALE_READ_WAIT_S, Database, Databases
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.maintenance.reclaim import OldestEntries, oldest_entries
 from objstore.db.pending import unmerged
@@ -36,6 +37,7 @@ from objstore.db.saved_settings import settings_of_stat
 from objstore.db.scanner import UnreadableDatabase, read_file
 from objstore.db.second_copy import SavedSettings
 from objstore.runtime.disk.change_tokens import STABLE_AFTER_S, boot_id
+from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.sql import Connection
 from objstore.wire.replication.database_summaries import DatabaseSummary
 
@@ -134,6 +136,18 @@ def merge_pending(database: Database) -> Overview | None:
         return database.read(read, path=files[0], fresh=False) if len(files) == 1 else None
     except (LockTimeout, InsufficientStorage, ValueError):
         return None
+
+
+def build_together(databases: Databases, locations: Sequence[Location]) -> None:
+    """Builds those databases of one drive that are unbuilt, with their overviews. This runs on the event loop."""
+    first = locations[0]
+
+    def describe(connection: Connection) -> Callable[[str, int], None]:
+        found = read_overview(connection, first.datadir)
+        return lambda path, inode: None if found is None else store(path, inode, found)
+
+    with disk_errors(first.device):
+        databases.threads.run(first.device_path, databases.unbuilt.build, locations, describe)
 
 
 def store(path: str, inode: int, overview: Overview) -> None:

@@ -42,11 +42,12 @@ from objstore.proxy.listings import fetch
 from objstore.proxy.services import Services
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire import name_claim
 from objstore.wire.consistency.times import WANTS_DIGEST
 from objstore.wire.container_update import EMPTY_ETAG, ContainerUpdate
 from objstore.wire.request import DAMAGED
 
-ACCOUNT = ".buckets"
+ACCOUNT = name_claim.ACCOUNT
 ROW_TYPE = "application/x-bucket-name"
 _KNOWN_S = 5.0
 _UNKNOWN_S = 1.0

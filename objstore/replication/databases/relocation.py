@@ -27,7 +27,7 @@ def unmoved(device_path: str, datadir: str, power: int) -> Iterator[Location]:
     """Yields the databases that a drive has only under another power. Blocks. Raises OSError."""
     for partition in on_disk.partitions(device_path, datadir):
         for location in on_disk.locations(device_path, datadir, partition):
-            if location.is_of_other_power(power) and location.files() and not location.under(power).files():
+            if location.is_of_other_power(power) and on_disk.exists(location) and not location.under(power).files():
                 yield location
 
 

@@ -21,7 +21,8 @@ from objstore.db.database import Database, Databases
 from objstore.db.location import Location
 from objstore.db.on_disk import FileSignature
 from objstore.db.pending import unmerged
-from objstore.db.replication.summary import LocalSummary, merge_pending, summary_of
+from objstore.db.pending.journal import journal_at
+from objstore.db.replication.summary import LocalSummary, build_together, merge_pending, summary_of
 from objstore.db.scanner import DatabaseScanner, UnreadableDatabase
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
@@ -41,6 +42,7 @@ RESPONSE_DATABASES = 10_000
 """The same limit as a number of databases."""
 MERGING_S = 3.0
 """The time for merging the pending rows of one partition. Its remaining databases with such rows get no summary."""
+BUILT_AT_ONCE = 50
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +90,7 @@ class SummaryReader:
         threads, until_s = self._databases.threads, self._clock.monotonic() + budget_s
         found: list[LocalPartition] = []
         with disk_errors(os.path.basename(device_path)):
+            self._build(device_path)
             while not self._is_done(found, partitions, until_s):
                 waiting = threads.read(device_path, self._read_on, device_path, partitions, found, until_s)
                 if waiting:
@@ -108,6 +111,15 @@ class SummaryReader:
     def _is_done(self, found: list[LocalPartition], partitions: Sequence[int], until_s: float) -> bool:
         is_enough = sum(len(each.summaries) for each in found) >= RESPONSE_DATABASES
         return len(found) == len(partitions) or (bool(found) and (is_enough or self._clock.monotonic() >= until_s))
+
+    def _build(self, device_path: str) -> None:
+        """Builds the files of new databases with shared syncs. Any that remain are built by their merge."""
+        rows, until_s = journal_at(device_path, self._databases.kind.datadir), self._clock.monotonic() + RESPONSE_S
+        unbuilt = self._databases.threads.read(device_path, rows.unbuilt)
+        for start in range(0, len(unbuilt), BUILT_AT_ONCE):
+            if self._clock.monotonic() < until_s:
+                with suppress(DomainError, OSError, sqlite3.Error):
+                    build_together(self._databases, unbuilt[start : start + BUILT_AT_ONCE])
 
     def _merge(self, locations: Sequence[Location]) -> None:
         until_s = self._clock.monotonic() + MERGING_S

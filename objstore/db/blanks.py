@@ -1,0 +1,50 @@
+"""Empty databases in memory, from which new ones are copied.
+
+Building the schema of a new file, and parsing it again for the first read, costs more than writing and syncing the
+file. A blank does both once.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+
+from objstore.db import page_checksums
+from objstore.db.connection import Handle, connect
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.sql import Connection
+
+
+class BlankDatabases:
+    """A pool of blanks, which threads may share."""
+
+    def __init__(self, create_tables: Callable[[Connection], None]) -> None:
+        self._create_tables = create_tables
+        self._idle: dict[bool, deque[Handle]] = {False: deque(), True: deque()}
+
+    @contextmanager
+    def transaction(self, *, has_checksums: bool) -> Iterator[Handle]:
+        """Yields a blank in a transaction, and rolls that back. A DELETE would leave its data in the next copy."""
+        try:
+            handle = self._idle[has_checksums].pop()
+        except IndexError:
+            handle = Handle("", connect(":memory:", create=True), (0, 0))
+            if has_checksums:
+                handle.connection.enable_checksums()
+            self._create_tables(handle.connection)
+        handle.connection.execute("BEGIN")
+        try:
+            yield handle
+        finally:
+            with suppress(sqlite3.Error):
+                handle.connection.rollback()
+                self._idle[has_checksums].append(handle)
+
+
+def write_image(fs: Fs, fd: int, path: str, image: bytes, *, has_checksums: bool) -> None:
+    """Fills an empty private file with a serialized blank, without a sync. Blocks."""
+    fs.write(fd, image)
+    if has_checksums:
+        page_checksums.stamp(path, image)
