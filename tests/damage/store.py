@@ -24,7 +24,7 @@ from tests.model.spec.values import S3, SWIFT, body_of
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
 
-BUCKETS = ("plain", "native", "hidden", "locked", "guarded", "trash", "sharded")
+BUCKETS = ("plain", "native", "hidden", "locked", "guarded", "trash", "sharded", "young")
 EXPIRING = ("plain-expired", "native-aged", "trash-purged")
 """The keys of which lifecycle rules remove something within the week."""
 PROTECTED = ("native", "hidden", "locked")
@@ -107,8 +107,11 @@ delete(bucket='native', key='native-marked')
 put(bucket='native', key='native-recent', data=29)
 put(bucket='hidden', key='hidden-history', data=36)
 put(bucket='sharded', key='sharded-14', data=99)
+create_bucket(bucket='young')
+put(bucket='young', key='young-first', data=90)
 """
-"""No daemon runs after these, so their rows are pending, and the records that they supersede are not yet erased."""
+"""No daemon runs after these, so their rows are pending, the new bucket is unbuilt, and the records that they supersede
+are not yet erased."""
 
 WARM_UP = Program.parse("""
 put(bucket='plain', key='plain-warm', data=100)
@@ -129,6 +132,7 @@ put(bucket='locked', key='locked-new', data=114)
 put(bucket='guarded', key='guarded-new', data=115)
 put(bucket='trash', key='trash-new', data=116)
 put(bucket='sharded', key='sharded-new', data=117)
+put(bucket='young', key='young-new', data=118)
 delete(bucket='sharded', key='sharded-05')
 """).steps
 """A seed sends some of these after the damage."""

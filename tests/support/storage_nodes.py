@@ -26,7 +26,7 @@ from objstore.account.app import app_factory as account_factory
 from objstore.container import account_update
 from objstore.container.app import app_factory as container_factory
 from objstore.core.errors import DomainError
-from objstore.db import second_copy
+from objstore.db import on_disk, second_copy
 from objstore.db.pending import journal
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.response import plain
@@ -198,10 +198,11 @@ class StorageNodes:
     def merge_pending_rows(self):
         """Does now what the container servers do soon after a write. Daemons find work in the committed rows."""
         with closing(container_databases()) as databases:
-            for node in range(self.node_count):
-                for path in self.device_root(node).glob("*/containers/*/*/*/*.db"):
-                    with suppress(DomainError):
-                        databases.at(str(path.parents[4]), path.parts[-4], path.parts[-2]).flush()
+            for drive in (str(each) for node in range(self.node_count) for each in self.device_root(node).glob("*")):
+                for partition in on_disk.partitions(drive, "containers"):
+                    for location in on_disk.locations(drive, "containers", partition):
+                        with suppress(DomainError):
+                            databases.at(drive, location.partition, location.hash).flush()
 
     def replace(self, node, kind, app):
         """Replaces a server with another application."""

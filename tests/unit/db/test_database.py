@@ -358,7 +358,7 @@ def test_creation_by_two_is_one(tmp_path):
 
 def test_creation_that_fails_leaves_no_database(tmp_path):
     class NoRename(Fs):
-        def rename_durable(self, source, target):
+        def rename(self, source, target):
             raise OSError(errno.EIO, os.strerror(errno.EIO))
 
     broker = make_container(tmp_path, databases=container_databases(NoRename(time.sleep)), create=False)
