@@ -133,10 +133,21 @@ async function execute(steps, act, leftOut, isWanted, say) {
 }
 
 /** Executes a step on the condition that its key is unchanged. @type {(account: Account, container: string, step: Step) => Promise<boolean>} */
-async function apply(account, container, { action, name, version_id: id, latest }) {
+function apply(account, container, { action, name, version_id: id, latest }) {
     const query = { "if-latest": latest, ...(action !== "delete" && { "version-id": id, restore: "" }) };
+    return isApplied(account.ask(action === "delete" ? "DELETE" : "PUT", `${container}/${name}`, { query }));
+}
+
+/** Brings back a deleted object while versioning is suspended, when the proxy refuses `if-latest`. @type {typeof apply} */
+function revive(account, container, { name, version_id: id }) {
+    const options = { query: { "version-id": id }, headers: { "If-None-Match": "*" } };
+    return isApplied(account.ask("PUT", `${container}/${name}`, options));
+}
+
+/** Returns false if the condition of a request has failed. @param {Promise<unknown>} request */
+async function isApplied(request) {
     try {
-        await account.ask(action === "delete" ? "DELETE" : "PUT", `${container}/${name}`, { query });
+        await request;
         return true;
     } catch (error) {
         if (error instanceof RequestError && error.status === 412) {
@@ -144,13 +155,4 @@ async function apply(account, container, { action, name, version_id: id, latest 
         }
         throw error;
     }
-}
-
-/** Brings back a deleted object while versioning is suspended, when the proxy accepts no condition. @type {typeof apply} */
-async function revive(account, container, { name, version_id: id }) {
-    if (await account.head(`${container}/${name}`)) {
-        return false;
-    }
-    await account.ask("PUT", `${container}/${name}`, { query: { "version-id": id } });
-    return true;
 }

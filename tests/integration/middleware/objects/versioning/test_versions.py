@@ -146,6 +146,18 @@ def test_a_forbidden_put_stores_no_version(site, kept):
     assert len(versions(site, kept)) == 1
 
 
+def test_a_restore_can_spare_a_new_object_while_versioning_is_suspended(site, kept):
+    query = f"version-id={site.put(f'{kept}/o', body=b'old').headers['x-object-version-id']}"
+    site.delete(f"{kept}/o")
+    site.post(kept, {"x-versions-enabled": "false"})
+    site.put(f"{kept}/o", body=b"new")
+    assert site.put(f"{kept}/o", {"if-none-match": "*"}, query=query).status == 412
+    assert site.get(f"{kept}/o").body == b"new"
+    site.delete(f"{kept}/o")
+    assert site.put(f"{kept}/o", {"if-none-match": "*"}, query=query).status == 201
+    assert site.get(f"{kept}/o").body == b"old"
+
+
 def test_a_restore_has_the_conditions_of_a_put(site, kept):
     first, second = (site.put(f"{kept}/o", body=body).headers for body in (b"one", b"two"))
 
