@@ -52,11 +52,14 @@ class ContainerService:
 
     def note_change(self, path: BackendPath, broker: ContainerBroker) -> None:
         """Records that a container may have to be reported to its account."""
-        if path.account == name_claim.ACCOUNT:  # Nothing needs these counts soon, and a report costs a commit.
-            return
         is_shard = path.account is not None and path.account.startswith(SHARDS_PREFIX)
         if (reports := is_shard and self.shard_reports or self.reports) is not None:
             reports.note(path, broker)
+
+    def note_rows(self, path: BackendPath, broker: ContainerBroker) -> None:
+        """Works like note_change(). A report costs a commit, so the counts of bucket names are left to the updater."""
+        if path.account != name_claim.ACCOUNT:
+            self.note_change(path, broker)
 
     def report_to_account(
         self,

@@ -58,12 +58,13 @@ def claim(service: ContainerService, request: Request) -> Response:
                 raise
             names, index = (path.account, path.container), row.storage_policy_index
             service.template.create(broker, *names, request.timestamp(), index, {}, may_log=True)
+            service.note_change(path, broker)
             found = broker.add_if_first(row, rivals)
     except NotFound:
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
     if found is not None:
         return Response(HTTPStatus.CONFLICT, {"content-type": "application/json"}, found)
-    service.note_change(path, broker)
+    service.note_rows(path, broker)
     return plain(HTTPStatus.CREATED)
 
 
@@ -102,7 +103,7 @@ def commit_records(service: ContainerService, lane: str, records: list[ReceivedR
         broker.add_many(list(rows.values()))
     except (DomainError, OSError):
         return
-    service.note_change(path, broker)
+    service.note_rows(path, broker)
     for record, row in rows.items():
         record.method, record.status = "DELETE" if row.deleted else "PUT", HTTPStatus.CREATED
 
@@ -172,8 +173,9 @@ def _added(
         if not service.may_create(request, path.account):
             return False
         broker.create(path.account, path.container, timestamp, service.node.clock.now(), service.row_policy(request))
+        service.note_change(path, broker)
         add()
-    service.note_change(path, broker)
+    service.note_rows(path, broker)
     return True
 
 

@@ -21,4 +21,5 @@ def machines(strong_nodes, monkeypatch):
     blue = {"x-container-meta-colour": "blue"}
     # On a busy machine the first databases of servers that have just started may take longer than node_timeout.
     eventually(lambda: found[0].put("/v1/AUTH_a/c", blue).status in (201, 202), "no container was made")
+    strong_nodes.merge_pending_rows()  # This builds its files.
     return found

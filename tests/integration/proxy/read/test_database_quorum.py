@@ -75,6 +75,7 @@ def test_a_listing_waits_for_the_rows_of_the_only_replica_if_its_writer_is_busy(
     with StorageNodes(tmp_path, nodes=1, replicas=1) as nodes:
         proxy = nodes.proxy()
         eventually(lambda: proxy.put(CONTAINER).status in (201, 202), "the container is created")
+        nodes.merge_pending_rows()
         assert proxy.put(f"{path}/{name}", body=b"").status == 201
         (file,) = nodes.device_root(0).glob(f"*/{kind}/*/*/*/*.db")
         with closing(when_unlocked(connect, str(file))) as writer:
