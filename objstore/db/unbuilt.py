@@ -17,7 +17,7 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import NamedTuple, TypeVar
 
 from objstore.core.part_power import is_partition_of
@@ -79,6 +79,15 @@ class UnbuiltDatabases:
         """Calls a function that sees all records of a database. Raises NeedsFile."""
         with self._merged(location, self._records(location, bytes_max)) as handle:
             return function(handle)
+
+    def peek(self, location: Location, query: Callable[[Connection], T]) -> T | None:
+        """Works like preview(), but never writes or syncs. Returns None unless the database is unbuilt and intact."""
+        journal = journal_of(location)
+        data = journal.read_unrepaired(location) if journal.unbuilt_place(location) == location else b""
+        if data and journal.unbuilt_place(location) == location and not location.files():
+            with suppress(NeedsFile), self._merged(location, data) as handle:
+                return query(handle.connection)
+        return None
 
     def log(
         self,

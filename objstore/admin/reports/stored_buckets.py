@@ -28,6 +28,7 @@ from objstore.core.usage import CLASS, CREATOR_SYSMETA, StoredSize, summed
 from objstore.db import metadata, on_disk
 from objstore.db.container.broker import read_totals
 from objstore.db.location import CONTAINERS, Location
+from objstore.db.replication.summary import unbuilt_stat_of
 from objstore.db.scanner import DatabaseScanner, UnreadableDatabase, read_file
 from objstore.db.usage_ledger import UsageRows
 from objstore.runtime.clock import SystemClock
@@ -150,16 +151,16 @@ def _of_drive(drive: Path, until_s: float) -> tuple[list[ContainerSize], bool]:
 
 def _size_of(location: Location) -> ContainerSize | None:
     """Returns None for a container of the system that has no bodies. Raises UnreadableDatabase or OSError."""
-    files = location.files()
-    if not files:
-        return None
-    info = read_file(files[0], read_totals, _BUSY_TIMEOUT_S)  # During sharding, the older file has the rows.
+    if (info := unbuilt_stat_of(location)) is None:
+        if not (files := location.files()):
+            return None
+        info = read_file(files[0], read_totals, _BUSY_TIMEOUT_S)  # During sharding, the older file has the rows.
     if info.account.startswith(".") and info.account != BODIES_ACCOUNT:
         return None
     try:
         stored = {name.lower(): value for name, value in metadata.live(metadata.parse(info.metadata))}
     except ValueError as error:
-        raise UnreadableDatabase(f"{files[0]}: {error}") from None
+        raise UnreadableDatabase(f"{location.directory}: {error}") from None
     changed, creator = max(info.put_timestamp, info.delete_timestamp), unquote(stored.get(CREATOR_SYSMETA, ""))
     return ContainerSize(
         info.account, info.container, changed, info.is_deleted, info.bytes_used, info.listed_count, creator

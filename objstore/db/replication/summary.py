@@ -27,7 +27,7 @@ from objstore.db import attributes
 from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
 from objstore.db.container import misplaced, shards
-from objstore.db.container.broker import SYNC_TO, ContainerStat, read_info, with_last_report
+from objstore.db.container.broker import KIND, SYNC_TO, ContainerStat, read_info, with_last_report
 from objstore.db.database import STALE_READ_WAIT_S, Database, Databases
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.maintenance.reclaim import OldestEntries, oldest_entries
@@ -36,8 +36,10 @@ from objstore.db.replication.outbound import local_state
 from objstore.db.saved_settings import settings_of_stat
 from objstore.db.scanner import UnreadableDatabase, read_file
 from objstore.db.second_copy import SavedSettings
+from objstore.db.unbuilt import UnbuiltDatabases
 from objstore.runtime.disk.change_tokens import STABLE_AFTER_S, boot_id
 from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
 from objstore.wire.replication.database_summaries import DatabaseSummary
 
@@ -46,6 +48,7 @@ _FORMAT = 2
 """Increase this with any change of the fields of an Overview, or of their meaning."""
 _WRITER_WAIT_S = 0.1
 _LINKED = frozenset({SYNC_TO.lower(), MOVE_HEADER.lower()})
+_unbuilt = UnbuiltDatabases(KIND, Fs())
 
 
 class LocalSummary(NamedTuple):
@@ -101,6 +104,11 @@ def committed_stat_of(path: str) -> ContainerStat | None:
     except (UnreadableDatabase, OSError):
         return None
     return found and found.stat
+
+
+def unbuilt_stat_of(location: Location) -> ContainerStat | None:
+    """Returns the stat row of an unbuilt container. Look for its file afterwards, because it may just have got one."""
+    return _unbuilt.peek(location, read_info)
 
 
 def committed_settings_of(path: str) -> SavedSettings | None:

@@ -23,7 +23,7 @@ from objstore.db.pending import journal, unmerged
 from objstore.db.pending.journal_file import STRIPE_BYTES
 from objstore.db.pending.records import object_record
 from objstore.db.replication.inbound import install
-from objstore.db.replication.summary import build_together, container_stat_of
+from objstore.db.replication.summary import build_together, container_stat_of, unbuilt_stat_of
 from objstore.replication.databases.relocation import unmoved
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.container_change import confirmed
@@ -171,6 +171,7 @@ def test_daemons_and_other_partition_powers_find_it(create, broker_of):
     tokens = on_disk.change_tokens(*place, [partition, partition + 1], time.time() + 9)
     assert len({*tokens, UNSTABLE}) == 3 and tokens[:1] == on_disk.change_tokens(*place, [partition], time.time() + 9)
     assert on_disk.file_signature(location) is not None and list(unmoved(*place, POWER + 9)) == [location]
+    assert unbuilt_stat_of(location) == viewed(broker)[0]
     (moved := broker_of(power=POWER + 9)).add(row("l", policy=2))
     assert viewed(moved) == viewed(broker) and viewed(broker)[0].object_count == 2 and not has_file(broker)
     assert tokens[:1] != on_disk.change_tokens(*place, [partition], time.time() + 9)

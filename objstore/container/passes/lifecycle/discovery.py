@@ -18,7 +18,7 @@ from objstore.daemon.pass_ import PassJob, PassScope
 from objstore.db import metadata, on_disk
 from objstore.db.container.broker import read_info
 from objstore.db.location import CONTAINERS, Location
-from objstore.db.replication.summary import committed_stat_of
+from objstore.db.replication.summary import committed_stat_of, unbuilt_stat_of
 from objstore.db.scanner import DatabaseScanner, UnreadableDatabase, read_file
 from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
@@ -98,10 +98,10 @@ def names_if_has_rules(location: Location) -> tuple[str, str] | None:
 
     Raises UnreadableDatabase.
     """
-    path = location.current()
-    if path is None:
-        return None
-    info = committed_stat_of(path) or read_file(path, read_info)
+    if (info := unbuilt_stat_of(location)) is None:
+        if (path := location.current()) is None:
+            return None
+        info = committed_stat_of(path) or read_file(path, read_info)
     if info.account.startswith(SHARDS_PREFIX):
         return None  # Its name begins with that of its root, which may be a container of snapshots.
     if info.account == BODIES_ACCOUNT and not info.is_deleted:
