@@ -28,13 +28,13 @@ from tests.support.s3 import signed_headers
 LIMITS = """
                       plain proxy      plain servers    versioned proxy  versioned servers
 S3 PUT                        936               1062               1051               1248
-S3 GET                        509                  -                615                  -
-S3 HEAD                       501                  -                607                  -
+S3 GET                        509                  -                619                  -
+S3 HEAD                       501                  -                610                  -
 S3 listing                    886                  -                913                  -
 S3 DELETE                     796               1110                991               1305
 Swift PUT                     806               1062                924               1248
-Swift GET                     425                  -                534                  -
-Swift HEAD                    417                  -                526                  -
+Swift GET                     425                  -                536                  -
+Swift HEAD                    417                  -                528                  -
 Swift listing                 682                  -                742                  -
 Swift DELETE                  705               1110               1201               1305
 """

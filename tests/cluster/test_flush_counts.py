@@ -25,7 +25,7 @@ PutObject, If-None-Match              3          9         16
 PutObject, 5 MiB                      5         15         36
 DeleteObject                          2          6          8
 DeleteObjects, 100 keys               2          7          8
-CreateBucket                          6         18         24
+CreateBucket                          3          9         12
 DeleteBucket                          5         15         20
 """
 LAYOUTS = {"single": (1, ()), "replicas": (4, ()), "2+2": (4, ("--policy", "main:2+2"))}
