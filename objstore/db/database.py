@@ -78,7 +78,7 @@ from objstore.db.pending.tail import Tail, Tails
 from objstore.db.pending.unmerged import UnmergedRecords, UnmergedSizes
 from objstore.db.quarantine import quarantine
 from objstore.db.second_copy import SavedSettings
-from objstore.db.unbuilt import NeedsFile, UnbuiltDatabases
+from objstore.db.unbuilt import NeedsFile, UnbuiltDatabases, built_files, elsewhere
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import REPAIR_FLOOR, BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
@@ -247,7 +247,7 @@ class Database:
         """Calls Location.files() in a thread of the drive. An unbuilt database is built first, or else has no files."""
         location = self.location
         try:
-            files = self.read_in_thread(_files, location)
+            files = self.read_in_thread(built_files, location)
         except NeedsFile:
             if not builds:
                 return []
@@ -533,7 +533,7 @@ class Database:
         with rows.locked(fs) if self.shared.uses_journal or rows.is_in_use else nullcontext():
             if rows.unbuilt_place(location) == location or location.current() is not None:
                 return False
-            if self._follows and _elsewhere(location):
+            if self._follows and elsewhere(location):
                 return False
             fs.rename(source, target)
         fs.sync_directory(location.directory)
@@ -568,7 +568,7 @@ class Database:
     def _has_left(self, location: Location) -> bool:
         """Returns whether the database has moved from a location where it was not found, and follows it if so."""
         if self._follows and self.location is location:
-            self.location = self.read_in_thread(_elsewhere, location) or self.location
+            self.location = self.read_in_thread(elsewhere, location) or self.location
         return self.location is not location
 
     def _build(self, location: Location) -> None:
@@ -805,7 +805,7 @@ class Database:
 
     def _open(self, location: Location, path: str | None, used: list[str]) -> Handle:
         # The directory may have moved since the caller listed its files.
-        files = _files(location) if path is None else [f"{location.directory}/{os.path.basename(path)}"]
+        files = built_files(location) if path is None else [f"{location.directory}/{os.path.basename(path)}"]
         if not files:
             raise NotFound(location.hash)
         used.append(found := files[-1])
@@ -902,21 +902,6 @@ class Database:
             fs.unlink(temporary)
         location.note_change()
         return True
-
-
-def _files(location: Location) -> list[str]:
-    """Works like Location.files(), but raises NeedsFile for an unbuilt database."""
-    if files := location.files():
-        return files
-    if journal.journal_of(location).unbuilt_place(location) == location:
-        raise NeedsFile
-    return location.files()  # It may have been built since the first look.
-
-
-def _elsewhere(location: Location) -> Location | None:
-    """Works like Location.elsewhere(), and also finds an unbuilt database."""
-    found = journal.journal_of(location).unbuilt_place(location)
-    return found if found not in (None, location) and not location.files() else location.elsewhere()
 
 
 @contextmanager

@@ -190,6 +190,21 @@ class UnbuiltDatabases:
                 second_copy.update(self._fs, location, settings)
 
 
+def built_files(location: Location) -> list[str]:
+    """Works like Location.files(), but raises NeedsFile for an unbuilt database."""
+    if files := location.files():
+        return files
+    if journal_of(location).unbuilt_place(location) == location:
+        raise NeedsFile
+    return location.files()  # It may have been built since the first look.
+
+
+def elsewhere(location: Location) -> Location | None:
+    """Works like Location.elsewhere(), and also finds an unbuilt database."""
+    found = journal_of(location).unbuilt_place(location)
+    return found if found not in (None, location) and not location.files() else location.elsewhere()
+
+
 def _parents(location: Location) -> Iterator[str]:
     path = location.directory
     while path != location.device_path:

@@ -259,6 +259,7 @@ def test_the_removed_queries_return_their_results(nodes):
     with closing(Replicas(nodes, "container")) as databases:
         location = databases.broker(0, names=("AUTH_a", "c")).database.location
     assert lifecycle_query.names_if_has_rules(location) == ("AUTH_a", "c")
+    nodes.merge_pending_rows()
     with closing(sqlite3.connect(location.current())) as connection:
         assert moved.read_move(connection) is None
     assert [drive_jobs.is_growing(SimpleNamespace(next_part_power=power)) for power in (None, 5)] == [False, True]
