@@ -96,8 +96,10 @@ def _totals(runs: list[_Run]) -> Iterator[str]:
         clean, new = sum(not each.violations for each in own), sum(map(_is_new, own))
         tolerated, known = sum(each.is_tolerated for each in own), len(own) - clean - new
         yield f"{layout}: {len(own)} runs ({tolerated} tolerated), {clean} clean, {known} at known limits, {new} NEW"
-        limits = ({limit_of(each, broken) for broken, _ in each.violations} - {None} for each in own)
-        for cause, count in Counter(limit.cause for some in limits for limit in some).most_common():
+        limits = ([limit_of(each, broken) for broken, _ in each.violations] for each in own)
+        for cause, count in Counter(
+            cause for some in limits for cause in {it.cause for it in some if it}
+        ).most_common():
             yield f"  {count}: {cause}"
 
 
