@@ -684,8 +684,7 @@ class Database:
                 remove = partial(pending.remove_merged_records, shared.fs, location.pending_path, merged.in_file)
                 self._with_pending_lock(remove, LOCK_TIMEOUT_S)
             if merged.in_journal:
-                remove = partial(journal.journal_of(location).remove_merged, shared.fs, location, merged.in_journal)
-                shared.threads.run_short(location.device_path, remove)
+                shared.threads.run_short(location.device_path, shared.unbuilt.forget, location, merged.in_journal)
         except (LockTimeout, DeviceUnavailable, OSError) as error:
             shared.logger.warning(
                 "path=%r problem=%s: merged rows remain pending and will be merged again", location.directory, error

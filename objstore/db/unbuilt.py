@@ -134,6 +134,14 @@ class UnbuiltDatabases:
             journal_of(each.location).remove_merged(fs, each.location, each.merged)
             each.location.note_change()
 
+    def forget(self, location: Location, merged: bytes) -> None:
+        """Removes the records that a commit has merged into any database, which may include that of its creation."""
+        journal = journal_of(location)
+        if journal.unbuilt_place(location) == location:
+            # The builder may have been killed before this sync, and a commit that changes nothing has none.
+            self._fs.sync_directory(location.directory)
+        journal.remove_merged(self._fs, location, merged)
+
     def _records(self, location: Location, bytes_max: float) -> bytes:
         data = journal_of(location).read_unbuilt(self._fs, location)
         if data is None or len(data) > bytes_max or location.files():

@@ -28,7 +28,7 @@ from objstore.replication.databases.relocation import unmoved
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.container_change import confirmed
 from tests.support.databases import LOGGER, NOW, SECRETS, device, make_container, row, time_of
-from tests.support.recording_fs import RecordingFs
+from tests.support.recording_fs import PowerCut, RecordingFs
 
 POWER = 4
 ITEMS = meta.with_timestamp([("X-Container-Meta-Colour", "grün")], NOW)
@@ -133,6 +133,19 @@ def test_a_row_that_arrives_during_the_build_stays(create, broker_of):
     location, late = broker.database.location, object_record(row("b", policy=2))
     build(broker_of(fs=Slow()))
     assert has_file(broker) and viewed(broker)[0].object_count == 2
+
+
+def test_the_creation_stays_in_the_journal_until_the_name_of_the_file_is_durable(create, broker_of):
+    class Killed(Fs):
+        def rename(self, source, target):
+            super().rename(source, target)
+            raise PowerCut
+
+    location = create().database.location
+    with pytest.raises(PowerCut):
+        broker_of(fs=Killed()).database.shared.unbuilt.build([location])
+    broker_of(fs=(fs := RecordingFs())).database.flush()
+    assert ("sync directory", location.directory) in fs.events and not unmerged.size(location)
 
 
 @pytest.mark.parametrize("rival", ["row", "build"])
