@@ -12,8 +12,9 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -38,6 +39,8 @@ _FINAL_SLASH = "__XLDIR__"
 _HEADER_BYTES = 4
 """The format and its version precede the MessagePack of a bucket's settings and of the list of pools."""
 _SYSTEM_OBJECT_BYTES_MAX = 64 << 20
+_HELD_NAMES = 100
+"""A folder with more subfolders is read twice, so that the memory of a listing stays bounded."""
 _ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
 _BROKEN_LINK = "the bucket's folder is a symbolic link whose target is missing"
 _INNER_LINK = "it is a symbolic link, which MinIO does not list either; put the folder itself in its place"
@@ -84,7 +87,7 @@ class MinioVolume:
         """Returns the buckets that at least half of the drives of some set have or may have, also as a link."""
         found: set[str] = set()
         for members in self.sets:
-            listable = [str(drive) for drive in members if drive is not None and _is_listable(str(drive))]
+            listable = [str(drive) for drive in members if drive is not None and _scan(str(drive)) is not None]
             if len(listable) < half_of(members):
                 raise NotCopyable(f"too few drives can be read: {', '.join(listable) or 'none'}")
             counts = Counter(entry.name for drive in listable for entry in _folders_in(drive))
@@ -168,21 +171,36 @@ class MinioVolume:
         Raises _UnlistableFolder.
         """
         path = _file_name(f"{bucket}/{folder}")
-        places: list[str] = []
+        scans: list[_FolderScan] = []
         for members in self.sets:
-            listable = list(filter(_is_listable, (f"{drive}/{path}" for drive in members if drive is not None)))
+            folders = (f"{drive}/{path}" for drive in members if drive is not None)
+            listable = [scan for scan in map(_scan, folders) if scan is not None]
             if len(listable) < half_of(members):
                 is_link = any(_is_broken_link(f"{drive}/{_file_name(bucket)}") for drive in members if drive)
                 raise _UnlistableFolder(folder, _BROKEN_LINK if is_link else "too many drives fail or refuse access")
-            places += listable
-        for position, place in enumerate(places):
+            scans += listable
+        for position, scan in enumerate(scans):
             try:
-                for entry in _folders_in(place):
-                    # Remembering the names instead would take memory for each key of a flat bucket.
-                    if not any(_is_folder(f"{earlier}/{entry.name}") for earlier in reversed(places[:position])):
-                        yield folder + os.fsencode(entry.name).decode(errors="surrogateescape"), entry.is_symlink()
+                for name, is_link in scan.entries():
+                    if not any(each.has(name) for each in reversed(scans[:position])):
+                        yield folder + os.fsencode(name).decode(errors="surrogateescape"), is_link
             except OSError as error:
                 raise _UnlistableFolder(folder, error.strerror or str(error)) from None
+
+
+class _FolderScan(NamedTuple):
+    """A folder of one drive. `held` has whether each subfolder is a link, or is None if there are too many."""
+
+    path: str
+    held: Mapping[str, bool] | None
+
+    def entries(self) -> Iterable[tuple[str, bool]]:
+        if self.held is not None:
+            return self.held.items()
+        return ((entry.name, entry.is_symlink()) for entry in _folders_in(self.path))
+
+    def has(self, name: str) -> bool:
+        return _is_folder(f"{self.path}/{name}") if self.held is None else name in self.held
 
 
 class _UnlistableFolder(Exception):
@@ -213,7 +231,7 @@ def _read(drive: Path, bucket: str, path: str) -> XlMeta | str:
     """Returns a drive's versions of a key, or the reason why they cannot be read."""
     folder = f"{drive}/{path}"
     try:
-        with open(f"{folder}/{FILE_NAME}", "rb") as file:
+        with open(f"{folder}/{FILE_NAME}", "rb", buffering=0) as file:
             return read_xl_meta(file)
     except _ABSENT:
         if _is_broken_link(f"{drive}/{_file_name(bucket)}"):
@@ -239,14 +257,14 @@ def _folders_in(folder: str) -> Iterator[os.DirEntry[str]]:
             raise
 
 
-def _is_listable(folder: str) -> bool:
-    """A folder is read to its end first, because a failure halfway would leave open which names are still due."""
+def _scan(folder: str) -> _FolderScan | None:
+    """Returns None unless the folder can be read to its end. A later failure would leave open which names are due."""
+    entries = _folders_in(folder)
     try:
-        for _ in _folders_in(folder):
-            pass
+        held = {entry.name: entry.is_symlink() for entry in islice(entries, _HELD_NAMES)}
+        return _FolderScan(folder, None if sum(1 for _ in entries) else held)
     except OSError:
-        return False
-    return True
+        return None
 
 
 def _is_folder(path: str) -> bool:

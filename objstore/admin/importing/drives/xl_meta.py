@@ -13,10 +13,10 @@ from __future__ import annotations
 
 import base64
 import io
-import uuid
+import re
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, BinaryIO, NamedTuple
 
 import msgpack
@@ -45,6 +45,9 @@ _REFUSALS = {
 """The reason why a body cannot be read, by the beginning of the name of an internal mark."""
 _CHECKSUMS = {2: ("sha256", 32), 4: ("sha1", 20), 8: ("crc32", 4), 16: ("crc32c", 4), 256: ("crc64nvme", 8)}
 """The name and the size of a client's checksum, by its flag."""
+_OWN_INDEX = re.compile(rb"\xa7EcIndex[\x00-\x7f]")
+"""The only field in which the drives' descriptions of a version differ. It precedes all that a client has chosen."""
+_MALFORMED = (msgpack.UnpackException, ValueError, TypeError, LookupError, AttributeError)
 
 
 class ShardLayout(NamedTuple):
@@ -110,17 +113,21 @@ def read_xl_meta(file: BinaryIO) -> XlMeta:
         is_intact = head.startswith(_MAGIC) and len(head) == len(_MAGIC + _VERSION)
         is_old = head[4:] == b"1   " or head[4:] < _VERSION
         raise NotCopyable(_DAMAGED if not is_intact else OLD_FORMAT if is_old else _NEW_FORMAT)
-    with _parsing(_DAMAGED):
+    try:
         stream, digest = _unpacker(file), hasher("xxhash64")
         descriptions = stream.unpack()
         digest.update(descriptions)
         if stream.unpack() != int.from_bytes(digest.digest()[4:], "big"):
             raise ValueError
-    with _parsing(_NEW_FORMAT):
+    except _MALFORMED:
+        raise NotCopyable(_DAMAGED) from None
+    try:
         _, description_version, _, *binaries = _unpacker(io.BytesIO(descriptions))
         if description_version > _DESCRIPTION_VERSION_MAX:
             raise ValueError
-        versions = [_version(unpacked(each)) for each in binaries[1::2]]
+        versions = [_version(_OWN_INDEX.sub(b"\xa7EcIndex\x00", each, 1)) for each in binaries[1::2]]
+    except _MALFORMED:
+        raise NotCopyable(_NEW_FORMAT) from None
     return XlMeta([each for each in versions if each is not None], dict(_inline_offsets(stream, len(head))))
 
 
@@ -131,14 +138,6 @@ def unpacked(data: bytes) -> Any:
 
 def _unpacker(file: BinaryIO) -> Any:
     return msgpack.Unpacker(file, read_size=_READ_BYTES, max_buffer_size=_BUFFER_BYTES_MAX)
-
-
-@contextmanager
-def _parsing(reason: str) -> Iterator[None]:
-    try:
-        yield
-    except (msgpack.UnpackException, ValueError, TypeError, LookupError, AttributeError):
-        raise NotCopyable(reason) from None
 
 
 def _inline_offsets(stream: Any, start: int) -> Iterator[tuple[str, int]]:
@@ -152,15 +151,20 @@ def _inline_offsets(stream: Any, start: int) -> Iterator[tuple[str, int]]:
         return
 
 
-def _version(description: Mapping[str, Any]) -> XlVersion | None:
-    """Returns None for a deleted version, which MinIO keeps until a remote tier or a replica has deleted it too."""
+@lru_cache(maxsize=256)
+def _version(packed: bytes) -> XlVersion | None:
+    """Returns None for a deleted version, which MinIO keeps until a remote tier or a replica has deleted it too.
+
+    The cache lets the drives of a set share the work.
+    """
+    description = unpacked(packed)
     if description["Type"] not in (_OBJECT, _MARKER):
         raise NotCopyable(OLD_FORMAT)
     fields = description["V2Obj" if description["Type"] == _OBJECT else "DelObj"]
     marks = {name.lower().removeprefix(_INTERNAL): value for name, value in (fields.get("MetaSys") or {}).items()}
     if "free-version" in marks or marks.get("purgestatus"):
         return None
-    version_id = str(uuid.UUID(bytes=fields["ID"])) if any(fields["ID"]) else NULL
+    version_id = _uuid(fields["ID"]) if any(fields["ID"]) else NULL
     if description["Type"] == _MARKER:
         return XlVersion(version_id, fields["MTime"])
     headers = tuple(sorted((name.lower(), value) for name, value in (fields["MetaUsr"] or {}).items()))
@@ -182,11 +186,19 @@ def _layout(fields: Mapping[str, Any]) -> ShardLayout:
     )
     if not is_known:
         raise ValueError
-    return ShardLayout(str(uuid.UUID(bytes=fields["DDir"])), fields["EcM"], fields["EcBSize"], indexes, parts)
+    return ShardLayout(_uuid(fields["DDir"]), fields["EcM"], fields["EcBSize"], indexes, parts)
+
+
+def _uuid(value: bytes) -> str:
+    if len(text := value.hex()) != 32:
+        raise ValueError
+    return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
 
 
 def _checksum(stored: bytes) -> tuple[str, str] | None:
     """Decodes a varint of flags and a digest. That of a multipart object is longer, and is left out."""
+    if not stored:
+        return None
     size = 2 if stored[:1] >= b"\x80" else 1
     flags = sum((byte & 0x7F) << 7 * place for place, byte in enumerate(stored[:size]))
     for flag, (name, digest_bytes) in _CHECKSUMS.items():
