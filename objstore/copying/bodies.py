@@ -25,9 +25,11 @@ class RelayedBody:
     """A request body that is read from the source. It can be sent only once.
 
     count: Is called with the size of each piece that is passed on.
+    keeps_md5: Whether `md5` is valid after pieces(). It always is after digest().
     """
 
     def __init__(self, pieces: Iterable[bytes], size: int, count: Callable[[int], None] = lambda _: None) -> None:
+        self.keeps_md5 = True
         self.size = size
         self._pieces = pieces
         self._count = count
@@ -51,7 +53,8 @@ class RelayedBody:
         self._is_used, left = True, self.size
         try:
             for piece in self._pieces:
-                self._md5.update(piece)
+                if self.keeps_md5:
+                    self._md5.update(piece)
                 self._count(len(piece))
                 left -= len(piece)
                 yield piece
@@ -62,7 +65,7 @@ class RelayedBody:
 
     def digest(self) -> str:
         """Reads the body only for its MD5, which counts as no progress. Raises ClientError."""
-        self._count = lambda _: None
+        self._count, self.keeps_md5 = lambda _: None, True
         for _ in self.pieces():
             pass
         return self.md5

@@ -150,7 +150,9 @@ class BodyTransfer:
             yield self._relayed(response)
 
     def _relayed(self, response: StreamingResponse) -> RelayedBody:
-        return RelayedBody.of(response, self.workers.progress.counter())
+        body = RelayedBody.of(response, self.workers.progress.counter())
+        body.keeps_md5 = False  # The destination verifies each body by its Content-MD5.
+        return body
 
     @property
     def _path(self) -> str:
