@@ -102,7 +102,8 @@ class ImportJournal:
         """Records a write that is about to be sent."""
         values, execute = (bucket, version.key, version.id, version.identity, ""), self._connection.execute
         with self._lock, self._connection:
-            execute("BEGIN")
+            if twins:  # A single statement is a transaction by itself.
+                execute("BEGIN")
             cursor = execute("INSERT INTO records VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?)", values + _columns(content))
             if twins:
                 execute("INSERT INTO facts VALUES ('', ?, ?)", (_TWINS.format(cursor.lastrowid), json.dumps(twins)))

@@ -75,6 +75,7 @@ def copies_identities(arguments: argparse.Namespace, display: ImportDisplay) -> 
 
 class ImportRun:
     """ends_with_losses: As in ImportPass.
+    small_at_once: As in Workers.
     has_retried: A request has failed, so that a reported problem may be a temporary one.
     counts: Those of the last pass.
     """
@@ -84,6 +85,7 @@ class ImportRun:
     ) -> None:
         self._arguments, self._terminal, self._display, self._source = arguments, terminal, display, source
         self.ends_with_losses = True
+        self.small_at_once = 0
         self.has_retried = False
         self.counts = ImportCounts()
 
@@ -126,7 +128,7 @@ class ImportRun:
             self.has_retried = True
             session.pause(seconds)
 
-        workers = Workers(arguments.parallel, stop)
+        workers = Workers(arguments.parallel, stop, small_at_once=self.small_at_once)
         one_pass = ImportPass(
             journal, workers, self._display, pause_before_retry, arguments.recheck, arguments.final, arguments.dry_run,
             self.ends_with_losses,

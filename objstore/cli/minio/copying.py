@@ -27,6 +27,8 @@ from objstore.core.sizes import describe_size
 
 _ATTEMPTS = 3
 """How often the import runs until its problems cannot be due to a failed request."""
+_SMALL_AT_ONCE = 64
+"""The cluster has no other clients, and its writes share their batches and syncs."""
 _ACCEPT = f"to serve without these items, set {VARIABLE}={PARTIAL}; MinIO's files keep them (see {MANUAL})"
 
 
@@ -79,7 +81,7 @@ class TakeoverRun:
         for _ in range(_ATTEMPTS):
             self.display.problem_lines = dict(foreseen)
             run = ImportRun(reader.arguments, self.terminal, self.display, reader)
-            run.ends_with_losses = False
+            run.ends_with_losses, run.small_at_once = False, _SMALL_AT_ONCE
             code = with_s3(reader.arguments, self.terminal, run.run_with_s3)
             if code == OK or not run.has_retried:
                 return run.counts

@@ -9,10 +9,11 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
-from contextlib import contextmanager
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from enum import Enum
+from queue import Empty, SimpleQueue
 from typing import TypeVar
 
 from objstore.client.errors import ClientError, Stopped
@@ -21,6 +22,7 @@ T = TypeVar("T")
 R = TypeVar("R")
 TICK_S = 0.1
 _WAITING_PER_THREAD = 4
+_SMALL_BYTES = 128 << 10
 
 
 class JobStatus(Enum):
@@ -134,10 +136,15 @@ class Workers:
 
     at_once: The maximum number of concurrent network transfers.
     stop: Makes all running jobs end promptly.
+    small_at_once: A higher limit for small jobs, whose writes cost a cluster less if many arrive together.
     """
 
-    def __init__(self, at_once: int, stop: Callable[[], None], progress: TransferProgress | None = None) -> None:
+    def __init__(
+        self, at_once: int, stop: Callable[[], None], progress: TransferProgress | None = None, small_at_once: int = 0
+    ) -> None:
         self.at_once = at_once
+        self._thread_count = max(at_once, small_at_once)
+        self._large_jobs = threading.BoundedSemaphore(at_once)
         self.slots = threading.BoundedSemaphore(at_once)
         self.progress = progress or TransferProgress()
         self._stop = stop
@@ -155,11 +162,12 @@ class Workers:
         """
         stream = iter(jobs)
         waiting: set[Future[JobResult]] = set()
+        finished: SimpleQueue[Future[JobResult]] = SimpleQueue()
         is_more = True
-        with ThreadPoolExecutor(self.at_once, thread_name_prefix="transfer") as pool:
+        with ThreadPoolExecutor(self._thread_count, thread_name_prefix="transfer") as pool:
             try:
                 while is_more or waiting:
-                    while is_more and len(waiting) < self.at_once * _WAITING_PER_THREAD:
+                    while is_more and len(waiting) < self._thread_count * _WAITING_PER_THREAD:
                         try:
                             job = next(stream, None)
                         except Exception:
@@ -172,9 +180,10 @@ class Workers:
                             yield job
                         else:
                             self.progress.expect(job.size_bytes)
-                            waiting.add(pool.submit(self._run_job, job))
-                    finished, waiting = wait(waiting, TICK_S, FIRST_COMPLETED)
-                    for future in finished:
+                            waiting.add(future := pool.submit(self._run_job, job))
+                            future.add_done_callback(finished.put)
+                    for future in _taken(finished) if waiting else ():
+                        waiting.remove(future)
                         yield future.result()
                     tick()
             except KeyboardInterrupt:
@@ -188,7 +197,7 @@ class Workers:
                 raise
 
     def _run_job(self, job: TransferJob) -> JobResult:
-        with self.progress.of(job):
+        with self._large_jobs if job.size_bytes > _SMALL_BYTES else nullcontext(), self.progress.of(job):
             try:
                 return job.do()
             except Stopped as error:
@@ -220,6 +229,13 @@ class Workers:
                 for future in futures:
                     future.cancel()
                 raise
+
+
+def _taken(queue: SimpleQueue[T]) -> list[T]:
+    """Returns the items of a queue. It waits at most one tick for the first."""
+    with suppress(Empty):
+        return [queue.get(timeout=TICK_S), *(queue.get() for _ in range(queue.qsize()))]
+    return []
 
 
 def _remaining_results(futures: set[Future[JobResult]]) -> Iterator[JobResult]:
