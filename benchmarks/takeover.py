@@ -6,7 +6,8 @@
 MinIO writes a sample of the objects. The other keys are copies of the sample's folders, because MinIO would need more
 than an hour for a million. The takeover's CPU time is that of all processes until the store is ready, less that of the
 takeover of an empty bucket. The PUTs then go to another bucket of the same store on 16 connections, and their CPU time
-is that of the servers alone. The target for small objects is a ratio of at most 1.5.
+is that of the servers alone. The target for small objects is a ratio of at most 1.5. They are repeated with the headers
+of an import, which shows the least that a takeover through the API can cost.
 """
 
 from __future__ import annotations
@@ -27,6 +28,8 @@ from typing import TextIO
 
 from benchmarks import load
 from benchmarks.cpu import children_s, cpu_s
+from objstore.authz.original_time import ORIGINAL_TIME
+from objstore.core.imported_ids import GIVEN_ID
 from tests.s3.client import Client
 from tests.s3.signing import UNSIGNED, Signer
 from tests.support.hard_disks import HardDisk
@@ -74,9 +77,13 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         with _taken_over(sample, Path(name, "full"), count, arguments) as (container, pid, usage):
             client = container.client("root", KEY)
             assert ok(client.get(f"/measured/{_key(count - 1)}")).body == body
-            _create_bucket(client, "written", is_versioned=arguments.versioned)
+            for bucket in ("written", "imported"):
+                _create_bucket(client, bucket, is_versioned=arguments.versioned)
             put_count = max(min(count, _PUTS_MAX, _PUT_BYTES_MAX // max(len(body), 1)), 1)
-            put_cpu_s, put_wall_s = _puts(container.address, pid, put_count, body)
+            put_cpu_s, put_wall_s = _puts(container.address, pid, "written", put_count, body, {})
+            headers = {GIVEN_ID: "an-id"} if arguments.versioned else {"if-none-match": "*"}
+            headers[ORIGINAL_TIME] = "1600000000"
+            least_s, _ = _puts(container.address, pid, "imported", put_count, body, headers)
     each_ms, put_ms = (usage.cpu_s - fixed.cpu_s) / count * 1000, put_cpu_s / put_count * 1000
     importer_ms = (usage.importer_s - fixed.importer_s) / count * 1000
     rate = count * len(body) / max(usage.wall_s - fixed.wall_s, _POLL_S) / 1e6
@@ -85,6 +92,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         f"{count} objects: {usage.wall_s:.1f} s, {usage.cpu_s:.1f} CPU-s, importer's peak {usage.peak_kib >> 10} MiB",
         f"takeover: {each_ms:.2f} CPU-ms for each object, of which the importer {importer_ms:.2f}; {rate:.1f} MB/s",
         f"{put_count} PUTs: {put_ms:.2f} CPU-ms for each object; {put_count * len(body) / put_wall_s / 1e6:.1f} MB/s",
+        f"the same with the headers of an import: {least_s / put_count * 1000:.2f} CPU-ms for each object",
         f"ratio of the CPU times: {each_ms / put_ms:.2f}",
     )
     print(*lines, sep="\n", file=stdout)
@@ -155,14 +163,16 @@ def _fill(sample: Path, drive: Path, count: int) -> None:
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def _puts(address: tuple[str, int], pid: int, count: int, body: bytes) -> tuple[float, float]:
+def _puts(
+    address: tuple[str, int], pid: int, bucket: str, count: int, body: bytes, more: dict[str, str]
+) -> tuple[float, float]:
     """Returns the servers' CPU time and the elapsed time. Signatures expire, so they are made in rounds."""
-    signer, host = Signer("root", KEY), {"Host": "{}:{}".format(*address)}
+    signer, host = Signer("root", KEY), {"Host": "{}:{}".format(*address), **more}
     used_s = elapsed_s = 0.0
-    # The first round is not counted, because the servers have only just started.
     rounds = [range(start, min(start + _SIGNED_AT_ONCE, count)) for start in range(0, count, _SIGNED_AT_ONCE)]
+    # The first round is not counted, because the servers have only just started.
     for numbers in (range(count, count + count // 10 + 1), *rounds):
-        paths = [f"/written/{_key(number)}" for number in numbers]
+        paths = [f"/{bucket}/{_key(number)}" for number in numbers]
         signed = (host | signer.header("PUT", path, host, UNSIGNED, time.time()) for path in paths)
         lines = ["".join(f"{name}: {value}\r\n" for name, value in headers.items()) for headers in signed]
         requests: load.Small | load.Large = (
