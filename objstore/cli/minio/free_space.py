@@ -39,21 +39,13 @@ def check_free_space(drives: Sequence[Path], versions: int, size_bytes: int, opt
     """
     factor, copies = _redundancy(options, len(drives))
     share_bytes = (size_bytes * factor + versions * copies * _VERSION_BYTES) / len(drives)
-    by_device: dict[int, list[Path]] = defaultdict(list)
+    advice = (
+        f"alternatively, set {VARIABLE}={MOVE}, which removes MinIO's files of each key once its copy is verified; "
+        f"this ends the way back to MinIO (see {MANUAL})"
+    )
     try:
-        for drive in drives:
-            by_device[_existing(drive).stat().st_dev].append(drive)
-        for folders in by_device.values():
-            free_bytes, total_bytes = Fs().free_space(str(_existing(folders[0])))
-            needed = int(share_bytes * len(folders) + total_bytes * _RESERVE)
-            if needed > free_bytes and (needed := needed - sum(map(_used_bytes, folders))) > free_bytes:
-                raise CommandError(
-                    f"{folders[0].parent}: the import needs {describe_size(needed)} on this file system, but only "
-                    f"{describe_size(free_bytes)} are free; {_ENLARGE}",
-                    f"alternatively, set {VARIABLE}={MOVE}, which removes MinIO's files of each key once its copy is "
-                    f"verified; this ends the way back to MinIO (see {MANUAL})",
-                    code=FAILED,
-                )
+        for folders in _by_device(drives).values():
+            _require_space(folders, share_bytes * len(folders), "import", advice)
     except OSError as error:
         raise CommandError(f"{error.filename}: the free space is unknown ({error.strerror})", code=FAILED) from None
 
@@ -71,9 +63,7 @@ class MoveSpace:
         self._minios = {each: each.stat().st_dev for each in minios}
         self._factor, self._copies = _redundancy(options, len(drives))
         self._drive_count = len(drives)
-        self._by_device: dict[int, list[Path]] = defaultdict(list)
-        for drive in drives:
-            self._by_device[_existing(drive).stat().st_dev].append(drive)
+        self._by_device = _by_device(drives)
         self._growth: dict[tuple[int, bool], float] = defaultdict(float)
         """By file system, separately for the keys that grow and that shrink in total."""
         self._largest_bytes, self._versions = 0.0, 0
@@ -100,17 +90,12 @@ class MoveSpace:
         for device, folders in self._by_device.items():
             growth_bytes = sum(max(self._growth[device, grows], 0) for grows in (True, False))
             peak_bytes = self._largest_bytes * self._largest_share(folders)
-            free_bytes, total_bytes = Fs().free_space(str(_existing(folders[0])))
-            own_bytes = _DRIVE_BYTES * len(folders) + _LISTED_BYTES * self._versions + total_bytes * _RESERVE
-            needed = int(growth_bytes + peak_bytes + own_bytes)
-            if needed > free_bytes and (needed := needed - sum(map(_used_bytes, folders))) > free_bytes:
-                raise CommandError(
-                    f"{folders[0].parent}: the move needs {describe_size(needed)} on this file system, but only "
-                    f"{describe_size(free_bytes)} are free; {_ENLARGE}",
-                    f"the data grows by {describe_size(growth_bytes)} with objstore's redundancy and metadata, and the "
-                    f"copy of the largest key takes {describe_size(peak_bytes)} before its files are removed",
-                    code=FAILED,
-                )
+            own_bytes = _DRIVE_BYTES * len(folders) + _LISTED_BYTES * self._versions
+            cause = (
+                f"the data grows by {describe_size(growth_bytes)} with objstore's redundancy and metadata, and the "
+                f"copy of the largest key takes {describe_size(peak_bytes)} before its files are removed"
+            )
+            _require_space(folders, growth_bytes + peak_bytes + own_bytes, "move", cause)
 
     def room_bytes(self) -> int:
         """Returns the size of the objects whose copies take at most half of what is free now. Raises OSError."""
@@ -123,6 +108,30 @@ class MoveSpace:
     def _largest_share(self, folders: Sequence[Path]) -> float:
         """Returns how much of an object's replicas or fragments can be on these drives."""
         return min(len(folders) / self._copies, 1.0)
+
+
+def _require_space(folders: Sequence[Path], size_bytes: float, what: str, more: str) -> None:
+    """Raises CommandError unless the folders' file system can take this much, counting what they already have.
+
+    what: The name of the operation in the message.
+    more: The message's second line.
+    """
+    free_bytes, total_bytes = Fs().free_space(str(_existing(folders[0])))
+    needed = int(size_bytes + total_bytes * _RESERVE)
+    if needed > free_bytes and (needed := needed - sum(map(_used_bytes, folders))) > free_bytes:
+        raise CommandError(
+            f"{folders[0].parent}: the {what} needs {describe_size(needed)} on this file system, but only "
+            f"{describe_size(free_bytes)} are free; {_ENLARGE}",
+            more,
+            code=FAILED,
+        )
+
+
+def _by_device(drives: Sequence[Path]) -> dict[int, list[Path]]:
+    found: dict[int, list[Path]] = defaultdict(list)
+    for drive in drives:
+        found[_existing(drive).stat().st_dev].append(drive)
+    return found
 
 
 def _redundancy(options: argparse.Namespace, drive_count: int) -> tuple[float, float]:
