@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 from objstore.admin.importing.drives.bodies import DriveVersion, ShardPlace, read_body
 from objstore.admin.importing.drives.erasure_sets import ErasureSet, deployment_on, half_of
 from objstore.admin.importing.drives.quorum import agreed_versions, unknown_versions
+from objstore.admin.importing.drives.read_ahead import read_ahead
 from objstore.admin.importing.drives.xl_meta import (
     FILE_NAME,
     OLD_FILE_NAME,
@@ -41,6 +42,7 @@ _HEADER_BYTES = 4
 _SYSTEM_OBJECT_BYTES_MAX = 64 << 20
 _HELD_NAMES = 100
 """A folder with more subfolders is read twice, so that the memory of a listing stays bounded."""
+_KEYS_AHEAD = 128
 _ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
 _BROKEN_LINK = "the bucket's folder is a symbolic link whose target is missing"
 _INNER_LINK = "it is a symbolic link, which MinIO does not list either; put the folder itself in its place"
@@ -105,7 +107,7 @@ class MinioVolume:
 
         folder: '', or a path that ends with a slash.
         """
-        walks = [self._subfolders(bucket, folder)]
+        walks = [self._walk(bucket, folder)]
         while walks:
             try:
                 path, is_link = next(walks[-1], (None, False))
@@ -121,7 +123,7 @@ class MinioVolume:
             key = self.key(bucket, f"{path.removesuffix(_FINAL_SLASH)}/" if path.endswith(_FINAL_SLASH) else path)
             if key.versions or key.has_remnant:
                 yield key
-            walks.append(self._subfolders(bucket, f"{path}/"))
+            walks.append(self._walk(bucket, f"{path}/"))
 
     def key(self, bucket: str, name: str) -> VolumeKey:
         path = key_folder(bucket, name)
@@ -164,6 +166,15 @@ class MinioVolume:
 
     def _has_settings(self, bucket: str) -> bool:
         return not bucket.startswith(".") and bool(self.key(SYSTEM_FOLDER, _settings_key(bucket)).versions)
+
+    def _walk(self, bucket: str, folder: str) -> Iterator[tuple[str, bool]]:
+        """Like _subfolders(), but lets all drives read the metadata of the next keys at the same time."""
+        subfolders = self._subfolders(bucket, folder)
+        while batch := list(islice(subfolders, _KEYS_AHEAD)):
+            paths = [_file_name(f"{bucket}/{path}/{FILE_NAME}") for path, is_link in batch if not is_link]
+            drives = list(map(str, self.drives))
+            read_ahead([f"{drive}/{path}" for path in paths for drive in drives])
+            yield from batch
 
     def _subfolders(self, bucket: str, folder: str) -> Iterator[tuple[str, bool]]:
         """Yields each folder that any drive has in a folder once: its path, and whether it is a symbolic link.
