@@ -22,6 +22,7 @@ from tests.clients import tools
 from tests.clients.test_import_identities import Store
 from tests.clients.test_minio_continuation import EXCLUDED, items, link
 from tests.clients.test_minio_takeover import ROOT, VARIABLE, container, in_process, replace_container
+from tests.promises.test_upgrade import installed
 from tests.support.cluster import PATIENCE_S, objstore, until
 from tests.support.importing import KEY, LIFECYCLE, VERSIONING, history, lock_of, ok, put_setting
 from tests.support.interrupted_move import STEPS
@@ -47,8 +48,9 @@ def minios_files(volume):
     return sorted({str(path) for path in found})
 
 
-def interrupted(container, volume, step, mode, points=()):
-    words = [step, ",".join(map(str, points)), "server", volume.source, "--address", "{}:{}".format(*container.address)]
+def interrupted(container, volume, step, mode, points=(), flags=()):
+    words = [step, ",".join(map(str, points)), "server", *volume.pools, *flags]
+    words += ["--address", "{}:{}".format(*container.address)]
     command = [sys.executable, "-m", "tests.support.interrupted_move", *words]
     environ, output = container.environ | ROOT | {VARIABLE: mode}, container.folder / "output"
     with output.open("wb") as file:
@@ -210,6 +212,71 @@ def test_linked_buckets_keep_their_files_and_nothing_else_can_use_a_moved_volume
         assert "which has the only copy" in container.output and "MinIO has run" not in container.output
     assert [str(each.relative_to(first)) for each in first.glob("first/**/*")] == ["first/0", "first/0/notes.txt"]
     assert not (first / "other").exists() and len(list(volume.folder.glob("d1-linked/*/*/part.1"))) == 3
+
+
+def test_release_0_5_refuses_a_volume_during_and_after_its_move(small, volume, container, tmp_path):
+    (earlier,) = installed("0.5", tmp_path)
+    command = [earlier, "server", volume.source, "--address", "{}:{}".format(*container.address)]
+
+    def assert_refused():
+        until(lambda: not lock.is_held(ClusterDirectory.named(volume.drives[0]).run), "the end of the cluster")
+        before = volume.fingerprint()
+        for mode in ("", "true", "partial", "move"):
+            environ = container.environ | ROOT | {VARIABLE: mode}
+            done = subprocess.run(command, env=environ, capture_output=True, text=True, timeout=PATIENCE_S)
+            assert done.returncode and "Traceback" not in done.stderr, done.stderr
+            assert f"remove {OWN_FOLDER}" not in done.stderr
+        assert volume.fingerprint() == before
+
+    for step in ("before the last fence", "between drives"):
+        interrupted(container, volume, step, "move")
+        assert_refused()
+    with container.running("server", volume.source, **ROOT):
+        assert histories(container.client("root", KEY), buckets=small[1]) == small[1] and not minios_files(volume)
+    assert_refused()
+
+
+def test_a_move_with_its_directory_elsewhere_survives_the_loss_of_that_directory(small, volume, container, tmp_path):
+    directory = tmp_path / "directory"
+    interrupted(container, volume, "between drives", "move", flags=("--dir", directory))
+    until(lambda: not lock.is_held(ClusterDirectory.named(directory).run), "the end of the cluster")
+    for _ in ("during the move", "after it"):
+        shutil.rmtree(directory)
+        with container.running("server", volume.source, "--dir", directory, **ROOT):
+            assert histories(container.client("root", KEY), buckets=small[1]) == small[1] and not minios_files(volume)
+
+
+def test_a_move_encrypts_its_copies_if_the_cluster_encrypts_everything(container, tmp_path):
+    volume, secret = Volume(tmp_path / "volume"), b"a sentence that no drive may show"
+    with volume.served() as minio:
+        fill(minio)
+        ok(minio.put("/plain/secret", secret))
+        served = histories(minio)
+    age(volume)
+    container.environ["MINIO_KMS_AUTO_ENCRYPTION"] = "on"
+    interrupted(container, volume, "before a completion", "move")
+    until(lambda: not lock.is_held(ClusterDirectory.named(volume.drives[0]).run), "the end of the cluster")
+    replace_container(container)
+    with container.running("server", volume.source, **ROOT):
+        assert histories(container.client("root", KEY)) == served and not minios_files(volume)
+    assert not any(secret in path.read_bytes() for path in volume.folder.rglob("*") if path.is_file())
+
+
+def test_a_move_empties_all_pools(container, tmp_path):
+    volume = Volume(tmp_path / "volume", "a{1...4} b{1...4}")
+    with volume.served() as minio:
+        fill(minio)
+        for number in range(30):
+            ok(minio.put(f"/plain/spread/{number}", content(number)))
+        served = histories(minio)
+    assert all(any((volume.folder / name).glob("plain/spread/*")) for name in ("a1", "b1"))
+    age(volume)
+    code, error = run_to_refusal(container, Volume(volume.folder, "a{1...4}"), "move")
+    assert code == 1 and "MinIO has 2 pools" in error and "MinIO can still start" in error
+    interrupted(container, volume, "before a folder", "move")
+    until(lambda: not lock.is_held(ClusterDirectory.named(volume.drives[0]).run), "the end of the cluster")
+    with container.running("server", *volume.pools, **ROOT):
+        assert histories(container.client("root", KEY)) == served and not minios_files(volume)
 
 
 def test_a_lost_journal_and_the_remains_of_a_removal_change_no_copy(small, volume, container, tmp_path):

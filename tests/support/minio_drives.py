@@ -37,8 +37,12 @@ class Volume:
         return [self.folder / name for pool in self.pattern.split() for name in expanded(pool)]
 
     @property
+    def pools(self):
+        return [str(self.folder / pool) for pool in self.pattern.split()]
+
+    @property
     def source(self):
-        return ",".join(str(self.folder / pool) for pool in self.pattern.split())
+        return ",".join(self.pools)
 
     @contextmanager
     def served(self, *flags, **variables):
