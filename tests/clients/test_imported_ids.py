@@ -11,9 +11,10 @@ from objstore.admin.reports.stored_totals import local_drives
 from objstore.db.connection import connect
 from tests.clients.tools import python_with
 from tests.support.cluster import PATIENCE_S
-from tests.support.importing import KEY, NEW, Importer, import_cluster, s3_client
-from tests.support.minio_drives import ONE, Volume
+from tests.support.importing import KEY, NEW, Importer, import_cluster, ok, s3_client
+from tests.support.minio_drives import FOUR, ONE, Volume
 from tests.support.minio_start import Container
+from tests.support.sites import caught_up, pair, small_cluster, switch
 from tests.support.store_check import check_store, problems_in
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
@@ -29,16 +30,17 @@ def boto3(address, user, step, ids):
 
 
 @pytest.fixture(scope="module")
-def source(tmp_path_factory):
+def source(request, tmp_path_factory):
     """Returns MinIO's volume, the file of its ids, and what MinIO responds to the steps `show` and `change`."""
     folder = tmp_path_factory.mktemp("source")
-    volume, ids = Volume(tmp_path_factory.mktemp("minio"), ONE), folder / "ids"
+    volume, ids = Volume(tmp_path_factory.mktemp("minio"), getattr(request, "param", ONE)), folder / "ids"
     with volume.served() as minio:
         boto3(minio.address, "root", "fill", ids)
     with volume.copied_to(folder / "changed").served() as minio:
         return volume, ids, {step: boto3(minio.address, "root", step, ids) for step in ("show", "change")}
 
 
+@pytest.mark.parametrize("source", [ONE, FOUR], ids=["one replica", "erasure coding"], indirect=True)
 def test_after_a_takeover(source, tmp_path):
     volume, ids, expected = source[0].copied_to(tmp_path / "volume"), *source[1:]
     environ = {"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": KEY, "OBJSTORE_IMPORT_MINIO": "true"}
@@ -52,6 +54,7 @@ def test_after_an_import_and_the_repair_of_a_row(source, tmp_path):
     with volume.served() as minio, import_cluster(tmp_path / "cluster") as cluster:
         run = Importer(cluster, "http://{}:{}".format(*minio.address), tmp_path, "root")
         assert run("backups", "vault") == {"copied": 6}
+        assert "version ids" not in run.notices
         assert run.rehearsed("backups", "vault") == {"unchanged": 6}
         assert boto3(cluster.address, NEW, "show", ids) == expected["show"]
         assert problems_in(check_store(cluster.directory.etc)) == []
@@ -62,6 +65,32 @@ def test_after_an_import_and_the_repair_of_a_row(source, tmp_path):
         assert problems_in(check_store(cluster.directory.etc, repairs=True)) == []
         assert {step: boto3(cluster.address, NEW, step, ids) for step in expected} == expected
         cluster.assert_no_traceback()
+
+
+@pytest.mark.parametrize(
+    ("stored_format", "flags", "cause"), [(5, (), "stored_format = 6"), (6, ("--new-times",), "--new-times")]
+)
+def test_a_note_names_the_buckets_whose_ids_are_not_kept(source, tmp_path, stored_format, flags, cause):
+    volume = source[0].copied_to(tmp_path / "volume")
+    with volume.served() as minio:
+        ok(minio.put("/plain"))
+        ok(minio.put("/plain/key", b"without versions"))
+    with import_cluster(tmp_path / "cluster", stored_format) as cluster:
+        run = Importer(cluster, volume.source, tmp_path)
+        assert run.rehearsed("backups", "plain", *flags) == {"copied": 6}
+    (note,) = (line for line in run.notices.splitlines() if "version ids are not kept" in line)
+    assert note.startswith("backups: ") and cause in note
+
+
+def test_at_a_second_site(source, tmp_path):
+    volume, ids, expected = source
+    with import_cluster(tmp_path / "active") as active, small_cluster(tmp_path / "standby") as standby:
+        pair(active, standby)
+        assert Importer(active, volume.source, tmp_path)("backups", "vault", "--final") == {"copied": 6}
+        caught_up(standby, active)
+        switch("failover", standby)
+        assert {step: boto3(standby.address, NEW, step, ids) for step in expected} == expected
+        standby.assert_no_traceback()
 
 
 def remove_from_rows(cluster, imported_id):

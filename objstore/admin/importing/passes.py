@@ -70,6 +70,7 @@ class ImportPass:
     is_final: Verifies that the source no longer changes, and copies the settings that act on objects.
     is_dry: The pairs only rehearse their writes, and the journal is a copy. The pass includes the final settings.
     ends_with_losses: A bucket's import ends although a copy lacks something, which no later pass then reports.
+    id_loss: Returns why the copy of a version will not respond to this id of the source, or ''.
     """
 
     journal: ImportJournal
@@ -80,6 +81,7 @@ class ImportPass:
     is_final: bool = False
     is_dry: bool = False
     ends_with_losses: bool = True
+    id_loss: Callable[[str], str] = lambda version_id: ""
     _reported: set[ImportProblem] = field(default_factory=set, init=False, repr=False, compare=False)
 
     def run(self, pairs: Sequence[BucketPair]) -> ImportCounts:
@@ -234,6 +236,8 @@ class ImportPass:
         for key in self.journal.keys(pair.name):
             plan = self._plan(pair, key)
             missing = plan.missing
+            for reason in filter(None, (self.id_loss(version.id) for version in missing)):
+                self.observer.notice(f"{pair.name}: the source's version ids are not kept, because {reason}")
             counts.unchanged += len(plan.versions) - len(missing)
             counts.foreign_keys += plan.has_foreign
             if is_releasing or plan.has_work(rechecks=rechecks):

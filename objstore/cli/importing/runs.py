@@ -8,6 +8,7 @@ import json
 import sqlite3
 from collections.abc import Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
@@ -23,8 +24,11 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.s3 import S3Client
 from objstore.client.transfer.workers import Workers
+from objstore.core.imported_ids import is_foreign
+from objstore.core.version_names import NULL
 
 INCOMPLETE = 3
+_MAP = "--version-map records the new ones"
 _NEXT_STEP = "Stop the source's clients and add --final to end the import. Lifecycle rules and quotas follow then."
 
 
@@ -131,7 +135,7 @@ class ImportRun:
         workers = Workers(arguments.parallel, stop, small_at_once=self.small_at_once)
         one_pass = ImportPass(
             journal, workers, self._display, pause_before_retry, arguments.recheck, arguments.final, arguments.dry_run,
-            self.ends_with_losses,
+            self.ends_with_losses, partial(_id_loss, new.account, arguments.new_times),
         )  # fmt: skip
         buckets = source.buckets()
         source.begin(new)
@@ -154,6 +158,17 @@ class ImportRun:
                 buckets = source.buckets()
             except CommandError as error:
                 self._terminal.report_problem(str(error))
+
+
+def _id_loss(new: Account, has_new_times: bool, version_id: str) -> str:
+    """See ImportPass. An id that is a timestamp is kept in every stored format. A cluster may hide its /info."""
+    if version_id == NULL:
+        return ""
+    if has_new_times:
+        return f"of --new-times; {_MAP}"
+    if is_foreign(version_id) and "swift" in new.info and not new.info["swift"].get("imported_version_ids"):
+        return f"that needs a cluster with stored_format = 6; {_MAP}"
+    return ""
 
 
 def _default_state(stores: str, environ: Mapping[str, str]) -> Path:
