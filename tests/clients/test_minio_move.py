@@ -15,6 +15,7 @@ import pytest
 from objstore.admin.importing.moving import pair
 from objstore.cli.minio import drive_secrets, moving
 from objstore.cluster.directory import ClusterDirectory
+from objstore.copying.s3.upload import ENCRYPTION
 from objstore.runtime.disk.minio_drives import OWN_FOLDER
 from objstore.runtime.disk.whole_sync import sync_file_systems
 from objstore.runtime.process import lock
@@ -258,7 +259,10 @@ def test_a_move_encrypts_its_copies_if_the_cluster_encrypts_everything(container
     until(lambda: not lock.is_held(ClusterDirectory.named(volume.drives[0]).run), "the end of the cluster")
     replace_container(container)
     with container.running("server", volume.source, **ROOT):
-        assert histories(container.client("root", KEY)) == served and not minios_files(volume)
+        found = histories(container.client("root", KEY))
+    modes = {(row.get("size", 0) > 0, row.pop(ENCRYPTION, "")) for rows in found.values() for row in rows}
+    assert found == served and not minios_files(volume)
+    assert {mode for has_body, mode in modes if has_body} == {"AES256"}
     assert not any(secret in path.read_bytes() for path in volume.folder.rglob("*") if path.is_file())
 
 
