@@ -260,9 +260,9 @@ def test_a_move_encrypts_its_copies_if_the_cluster_encrypts_everything(container
     replace_container(container)
     with container.running("server", volume.source, **ROOT):
         found = histories(container.client("root", KEY))
-    modes = {(row.get("size", 0) > 0, row.pop(ENCRYPTION, "")) for rows in found.values() for row in rows}
+    modes = {row["key"]: row.pop(ENCRYPTION, "") for rows in found.values() for row in rows if "size" in row}
     assert found == served and not minios_files(volume)
-    assert {mode for has_body, mode in modes if has_body} == {"AES256"}
+    assert modes == dict.fromkeys(modes, "AES256")
     assert not any(secret in path.read_bytes() for path in volume.folder.rglob("*") if path.is_file())
 
 

@@ -72,8 +72,9 @@ class DecryptedResponse:
         self.header_list += meta
         if etag is not None:
             self.header_list += [("Etag", etag), *self._listing_etag(), *self._checksum()]
-            if ENCRYPTION not in self._headers:
-                self.header_list.append((title(ENCRYPTION), SSE_S3))
+        is_empty = answer.status == HTTPStatus.OK and self._headers.get("content-length") == "0"
+        if (etag is not None or is_empty) and ENCRYPTION not in self._headers:  # An empty body is never encrypted.
+            self.header_list.append((title(ENCRYPTION), SSE_S3))
 
     @property
     def etag(self) -> str:
