@@ -6,7 +6,7 @@ import time
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 
-from objstore.cluster.agent.client import connect, is_multi_node
+from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import DOWN_AFTER_S
 from objstore.cluster.health.rules import STATE_UNKNOWN, OtherNodes, RingChange
@@ -22,8 +22,9 @@ REQUEST_TIMEOUT_S = 3.0
 """The local agent responds from memory, but a busy machine must not look degraded. A stopped agent refuses at once."""
 FETCH_TIMEOUT_S = 3.0
 """The timeout for fetching the view of a large cluster from the coordinator."""
-FIRST_ROUND_S = 0.5
-"""The time in which the round ends that the start of an agent causes, for example after `objstore config set`."""
+FIRST_ROUND_S = 2.0
+"""The longest wait for the round that the start of an agent causes, for example after `objstore config set`."""
+_POLL_S = 0.05
 UNRESPONSIVE_S = 25.0
 """The age at which the coordinator's view is no longer used, which is three rounds."""
 
@@ -51,9 +52,7 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
             text = f"{STATE_UNKNOWN}, because {where} does not respond"
             return OtherNodes(unknown=((facts.holder, text),), count=len(client.members.nodes) - 1, lost=None)
     if not _is_complete(facts):
-        time.sleep(FIRST_ROUND_S)
-        with suppress(DomainError):
-            facts = latest if _is_complete(latest := client.facts(FETCH_TIMEOUT_S)) else facts
+        facts = _complete_view(client) or facts
     others = [node for node in facts.nodes if node.name not in local]
     if not facts.nodes or facts.age_s > UNRESPONSIVE_S:
         since = f"for {facts.age_s:.0f} s" if facts.nodes else "yet"
@@ -90,6 +89,18 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
         ),
         RingChange(facts.change, "paused" in facts.steps) if facts.steps or facts.change.step_count else None,
     )
+
+
+def _complete_view(client: CoordinatorClient) -> ClusterView | None:
+    """Polls the coordinator until it has heard of every node. Returns None if it fails, or if that takes too long."""
+    deadline_s = time.monotonic() + FIRST_ROUND_S
+    with suppress(DomainError):
+        while not _is_complete(facts := client.facts(FETCH_TIMEOUT_S)):
+            if time.monotonic() >= deadline_s:
+                return None
+            time.sleep(_POLL_S)
+        return facts
+    return None
 
 
 def _ring_version(directory: ClusterDirectory) -> int | None:

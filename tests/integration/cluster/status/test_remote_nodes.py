@@ -78,11 +78,23 @@ def test_a_node_that_does_not_answer_is_named(agents):
     assert unknown[0] == "n2" and "Connection refused (last response" in unknown[1]
 
 
-def test_a_coordinator_that_was_never_heard_of_is_named(agents):
+def test_a_coordinator_that_was_never_heard_of_is_named(agents, monkeypatch):
+    monkeypatch.setattr(remote_nodes, "FIRST_ROUND_S", 0.0)
     agents.first()
     second = agents.join("z2")
     (unknown,) = asked(agents, second).unknown
     assert unknown[0] == "n1" and "has not reported yet" in unknown[1]
+
+
+def test_an_incomplete_view_is_requested_until_the_first_round_has_ended(agents, monkeypatch):
+    first, _ = agents.first(), agents.join("z2")
+    early = agents.blocking(first.client().facts)
+    first.round()
+    views = [early, early, agents.blocking(first.client().facts)]
+    monkeypatch.setattr(remote_nodes, "FIRST_ROUND_S", 600.0)
+    monkeypatch.setattr(CoordinatorClient, "local_view", lambda *_: early)
+    monkeypatch.setattr(CoordinatorClient, "facts", lambda *_: views.pop(0))
+    assert asked(agents, first).unknown == () and not views
 
 
 def test_an_agent_that_is_down_is_said(agents):
