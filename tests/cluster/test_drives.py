@@ -71,14 +71,16 @@ def is_home(cluster: Cluster, name: str) -> bool:
     return len(files) == 3 and bool(files[0]) and all(each == files[0] for each in files)
 
 
-def has_its_share(cluster: Cluster, node: str, device: str) -> bool:
-    """Whether a drive has every partition of objects that the ring gives it."""
-    ring = load(cluster.directory.etc / "object.ring.gz")
+def has_its_share(client: Client, node: str, device: str) -> bool:
+    """Whether a drive has every object that the ring gives it. Some of its partitions may have none."""
+    cluster = client.cluster
+    secrets, ring = load_cluster(cluster.directory.etc).secrets, load(cluster.directory.etc / "object.ring.gz")
     port = next(p.ports[0] for p in cluster.processes() if (p.role, p.node) == ("object", node))
     (device_id,) = [d.id for d in ring.devices if d is not None and (d.port, d.device) == (port, device)]
-    wanted = {str(p) for row in ring.rows for p, held in enumerate(row) if held == device_id}
+    digests = (secrets.digest("AUTH_admin", "c", name) for name in client.objects)
+    wanted = {each.hex() for each in digests if any(d.id == device_id for d in ring.primaries(ring.partition(each)))}
     assert wanted
-    return wanted <= DriveObjects(cluster.device_path(node, device)).partitions()
+    return wanted <= {hash_hex for _, hash_hex in DriveObjects(cluster.device_path(node, device)).all()}
 
 
 def let_an_hour_pass(cluster: Cluster) -> None:
@@ -112,7 +114,7 @@ def test_drives_come_and_go_under_a_client_that_writes_and_reads(tmp_path):
         client.work_until(lambda: len(client.objects) >= 60, "there is something to move")
 
         change(cluster, "drive", "add", "n2", "d2")
-        client.work_until(lambda: has_its_share(cluster, "n2", "d2"), "the new drive has its share")
+        client.work_until(lambda: has_its_share(client, "n2", "d2"), "the new drive has its share")
 
         # Not everything may move at once: further steps follow by themselves.
         change(cluster, "drive", "drain", "n2", "d1")
@@ -130,7 +132,7 @@ def test_drives_come_and_go_under_a_client_that_writes_and_reads(tmp_path):
         client.work_until(lambda: not json.loads(objstore(*ring_status)[1])["steps"], "the last step is complete")
         let_an_hour_pass(cluster)
         change(cluster, "drive", "replace", "n3", "d1", "d9")
-        client.work_until(lambda: has_its_share(cluster, "n3", "d9"), "the replacement is filled")
+        client.work_until(lambda: has_its_share(client, "n3", "d9"), "the replacement is filled")
 
         until(lambda: all(is_home(cluster, name) for name in client.objects), "all are on their primaries", PATIENCE_S)
         for name in client.objects:
