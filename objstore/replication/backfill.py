@@ -39,8 +39,8 @@ from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency import backfill
 
 RING_KNOWN_S = CHECK_INTERVAL_S + 5.0
-"""The delay before backfill starts. Until then, a proxy with the previous ring may acknowledge writes without this
-drive."""
+"""The delay between the arrival of a ring and backfill. Until then, a proxy with the previous ring may acknowledge
+writes without this drive."""
 _WRITTEN_EVERY_S = 3600.0
 """The interval at which the sync state is rewritten. The file also shows when the drive was last present, and which
 copy of the file is outdated."""
@@ -77,6 +77,7 @@ class Backfill:
 
     verify: Replaces the requests to the other members, for data that cannot be copied from them.
     mark_loss: Is called with the name of a replaced drive that had the only replica of a partition.
+    ring_age_s: Returns the time since the ring's file was put in place. It spares a restarted process the delay.
     """
 
     def __init__(
@@ -89,7 +90,9 @@ class Backfill:
         verify: Verify | None = None,
         carry: Carry | None = None,
         mark_loss: Callable[[str], None] | None = None,
+        ring_age_s: Callable[[], float] = float,
     ) -> None:
+        self._ring_age_s = ring_age_s
         self._mark_loss = mark_loss
         self._sync_states = votes
         self._fs = fs
@@ -98,7 +101,7 @@ class Backfill:
         fetch = verify or self._fetched
         self._verify: Verify = fetch if carry is None else lambda lacking, some: carry(lacking, some, fetch)
         self._ring: Ring | None = None
-        self._ring_since_s = 0.0
+        self._ring_since_s = self._ring_arrival_s = 0.0
         self._assigned: dict[int, frozenset[str]] = {}
         self._leaving: dict[int, frozenset[str]] = {}
         self._arriving: dict[int, frozenset[str]] = {}
@@ -107,7 +110,11 @@ class Backfill:
     def lacking(self, drive: str, ring: Ring, own: int) -> StalePartitions | None:
         """Returns the partitions that need backfill, or None. `own` is the drive's ID in the ring. Raises OSError."""
         if ring is not self._ring:
+            # The age is read after the ring, so it is that of this file or of a later one. A ring that arrives while
+            # the process runs is timed by the monotonic clock alone.
+            age_s = self._ring_age_s() if self._ring is None else 0.0
             self._ring, self._ring_since_s = ring, self._clock.monotonic()
+            self._ring_arrival_s = self._ring_since_s - age_s
             self._assigned.clear()
         assigned = self._assigned.get(own)
         if assigned is None:
@@ -140,9 +147,10 @@ class Backfill:
 
         on_drive: Calls a function with its arguments in a thread of the drive.
         """
-        left, mark, since_s = len(lacking.partitions), lacking.mark, self._ring_since_s
+        left, mark, since_s = len(lacking.partitions), lacking.mark, self._ring_arrival_s
         if lacking.is_second_round:
-            since_s = max(since_s, self._in_sync_since_s.get(lacking.own, since_s))
+            # An earlier process may have ended the first round just before this one began.
+            since_s = max(self._ring_since_s, self._in_sync_since_s.get(lacking.own, since_s))
         if self._clock.monotonic() - since_s < RING_KNOWN_S:
             return left
         for batch in _batches(lacking.partitions):

@@ -158,7 +158,7 @@ class ReloadingRing:
             return
         if self._earlier is None or self._clock.monotonic() >= self._grace_end_s:
             self._earlier = old
-        self._known_s = self._clock.monotonic() + self._interval_s - self._file_age_s()
+        self._known_s = self._clock.monotonic() + self._interval_s - self.file_age_s()
         self._begin_grace()
         _logger.info("ring reloaded: path=%s version=%s was=%s", self.path, self._ring.version, old.version)
 
@@ -171,9 +171,9 @@ class ReloadingRing:
     def _begin_grace(self) -> None:
         """Starts the grace period. It runs from the arrival of the file, so it ends at the same time in every
         worker."""
-        self._grace_end_s = self._clock.monotonic() + GRACE_INTERVALS * self._interval_s - self._file_age_s()
+        self._grace_end_s = self._clock.monotonic() + GRACE_INTERVALS * self._interval_s - self.file_age_s()
 
-    def _file_age_s(self) -> float:
+    def file_age_s(self) -> float:
         """Returns the time since the file was put in place, or 0 if that is unknown."""
         try:
             return max(0.0, self._clock.now().seconds - os.stat(self.path).st_ctime)

@@ -110,6 +110,10 @@ class ObjectRings:
         ring = self.seen.get(policy_index)
         return None if ring is None else ring.part_power
 
+    def file_age_s(self, policy_index: int) -> float:
+        """Returns the time since the policy's ring file was put in place, or 0 if that is unknown."""
+        return self._files[policy_index].file_age_s()
+
     def is_outdated(self, policy_index: int) -> bool:
         """Returns whether the partition power has changed since reload()."""
         ring = self._newest(policy_index)

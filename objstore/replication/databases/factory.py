@@ -77,7 +77,7 @@ def make_replicator(
             settings.reclaim_age, settings.handoffs_only, settings.handoff_delete, cluster.is_strong
         ),
         memory=settings.recon_directory,
-        catching_up=Backfill(sync_states, databases.fs, clock, peers.catch_up),
+        catching_up=Backfill(sync_states, databases.fs, clock, peers.catch_up, ring_age_s=reloading.file_age_s),
         tracker=horizon_tracker(surroundings, kind.server, settings.reclaim_age, settings.conn_timeout),
     )
 

@@ -127,6 +127,22 @@ def test_a_partition_that_the_rings_bring_has_to_arrive_and_one_they_take_has_to
     assert node.has() == ASSIGNED & assigned
 
 
+@pytest.mark.parametrize(("age_s", "stale"), [(RING_KNOWN_S - 1, 6), (RING_KNOWN_S, 0)])
+def test_a_new_process_waits_only_until_the_ring_file_is_old_enough(node, age_s, stale):
+    node.catching_up = Backfill(node.votes, Fs(), node.clock, node.peers, ring_age_s=lambda: age_s)
+    assert node.run_pass() == stale
+
+
+def test_the_age_of_a_file_shortens_neither_the_wait_for_a_later_ring_nor_that_for_a_second_round(node):
+    moving = RING.with_moves({0: Move(3, OWN)})
+    node.catching_up = Backfill(node.votes, Fs(), node.clock, node.peers, ring_age_s=lambda: 3600.0)
+    assert node.run_pass(moving) == 1
+    node.peers.asked.clear()
+    node.catching_up = Backfill(node.votes, Fs(), node.clock, node.peers, ring_age_s=lambda: 3600.0)
+    assert (node.run_pass(moving), node.peers.asked) == (1, [])
+    assert node.run_pass(make_ring(devices=5, part_power=3)) and not node.peers.asked
+
+
 def test_a_drive_replaced_during_a_backfill_stays_stale(node):
     def replaced(wanted):
         shutil.rmtree(node.drive)

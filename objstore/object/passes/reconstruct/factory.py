@@ -67,7 +67,8 @@ def factory(context: DaemonContext[ObjectReconstructorSettings]) -> ObjectRecons
         states = SyncStateStore(devices.root, settings.recon_directory, datadir, clock, settings.reclaim_age)
         local = partial(local_losses, transfers.engines[policy_index], devices, fs, policy_index)
         carry = LossCarrier(local, ReplicateCalls(client, rings.part_power), transfers.threads, schemes[policy_index])
-        return Backfill(states, fs, clock, verify=CatchUpCheck(transfers, policy_index, clock), carry=carry)
+        verify, ring_age_s = CatchUpCheck(transfers, policy_index, clock), partial(rings.file_age_s, policy_index)
+        return Backfill(states, fs, clock, verify=verify, carry=carry, ring_age_s=ring_age_s)
 
     return ObjectReconstructor(
         transfers,

@@ -73,8 +73,8 @@ def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectRepl
         index, local = policy.index, partial(local_losses, engines[policy.index], devices, fs, policy.index)
         states = SyncStateStore(devices.root, settings.recon_directory, policy.directory("objects"), clock, age_s)
         carry, ask = LossCarrier(local, calls, threads), partial(_request_backfill, calls, index)
-        mark_loss = partial(mark_unidentified, devices, fs, index)
-        backfills[index] = Backfill(states, fs, clock, ask, carry=carry, mark_loss=mark_loss)
+        mark_loss, ring_age_s = partial(mark_unidentified, devices, fs, index), partial(rings.file_age_s, index)
+        backfills[index] = Backfill(states, fs, clock, ask, carry=carry, mark_loss=mark_loss, ring_age_s=ring_age_s)
         sweeps[index] = MarkerSweep(local, states, calls, threads, fs, clock, policy.erasure, cluster.is_strong, age_s)
     return ObjectReplicator(
         engines,
