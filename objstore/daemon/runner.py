@@ -8,7 +8,7 @@ pass with a RestRule is suspended (rest.py).
 
 A step of a ring change needs several passes of the daemons that move data, with fixed waits between them
 (doc/decisions/0027-joint-quorums.md). A new ring therefore starts their next pass, and shortens their pauses for a
-while.
+while. So does each change in the number of stale partitions, because only a pass can find that a drive is in sync.
 
 A drive that is out of service (runtime/disk/drive_health.py) does not hold up the others. A job that waits for that
 drive is left running and counts as a failure. If job discovery waits for it, the pass is aborted and restarted without
@@ -42,6 +42,7 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
+from objstore.consistency.sync_state import STALE_PARTITIONS
 from objstore.core.errors import DeviceUnavailable, PowerMismatch
 from objstore.daemon import recon
 from objstore.daemon.activity import NodeActivity
@@ -68,9 +69,9 @@ BACK_OFF_MAX_S = 600.0
 FIRST_PASS_MAX_S = 10.0
 """The first pass starts after a random delay of at most this time, or of the interval if that is shorter."""
 _FIRST_JITTER, _JITTER = (0.1, 1.1), (0.9, 1.1)
-NEW_RING_S = 75.0
-"""The time for which pauses are short after a new ring. It covers the grace period and both rounds of backfill."""
-_NEW_RING_INTERVAL_S, _NEW_RING_SHARE = 5.0, 0.25
+HURRY_S = 75.0
+"""The time for which pauses are short. After a new ring, it covers the grace period and both rounds of backfill."""
+_HURRIED_INTERVAL_S, _HURRIED_SHARE = 5.0, 0.25
 """The interval during that time, and the largest share of the time that the additional passes may take."""
 BRIEF_S = 1.0
 PROGRESS_INTERVAL_S = 10.0
@@ -156,7 +157,8 @@ class Runner(Generic[J]):
         self._entry: Mapping[str, object] = {}
         self._unreported: dict[str, _EntriesOf] = {}
         self._rest: PassRest | None = None
-        self._new_ring_s = -math.inf
+        self._hurry_until_s = -math.inf
+        self._stale_count = 0
         self._is_pass_due = False
 
     @property
@@ -168,7 +170,7 @@ class Runner(Generic[J]):
         if activity is not None and isinstance(self._pass, RestingPass):
             self._rest = PassRest(self._pass, activity, self._schedule.interval_s, self._clock)
             activity.subscribe(self._end_pause)
-        if activity is not None and self._schedule.moves_data and self._schedule.interval_s <= HURRIED_INTERVAL_MAX_S:
+        if activity is not None and self._may_hurry:
             activity.subscribe_to_rings(self._note_new_ring)
         self._cpu_pace = Pacer(self._schedule.cpu_percent / 100, CPU_SAVED_S)
         self._pause(self._uniform(0.0, min(self._schedule.interval_s, FIRST_PASS_MAX_S)))
@@ -180,8 +182,9 @@ class Runner(Generic[J]):
                 continue
             elapsed_s = self._clock.monotonic() - started
             seconds = pause_s(self._schedule.interval_s, elapsed_s, self.failed_in_a_row, jitter)
-            if started < self._new_ring_s + NEW_RING_S and not self.failed_in_a_row:
-                seconds = min(seconds, max(_NEW_RING_INTERVAL_S, elapsed_s / _NEW_RING_SHARE) - elapsed_s)
+            self._note_stale(report.counts.get(STALE_PARTITIONS, 0))
+            if started < self._hurry_until_s and not self.failed_in_a_row:
+                seconds = min(seconds, max(_HURRIED_INTERVAL_S, elapsed_s / _HURRIED_SHARE) - elapsed_s)
             if self._rest is not None and report.is_complete:
                 announce = partial(self._report_progress, "waiting", None)
                 self._rest.await_next_pass(report, seconds, self._pause_until_activity, announce)
@@ -419,8 +422,18 @@ class Runner(Generic[J]):
         self._pause(seconds, ends_with_activity=True)
         return not (self._is_stopping or self._is_pass_due)
 
+    @property
+    def _may_hurry(self) -> bool:
+        return self._schedule.moves_data and self._schedule.interval_s <= HURRIED_INTERVAL_MAX_S
+
+    def _note_stale(self, count: int) -> None:
+        """A number that stays the same, as while a peer is down, lets the pauses return to the interval."""
+        if count and count != self._stale_count and self._may_hurry:
+            self._hurry_until_s = self._clock.monotonic() + HURRY_S
+        self._stale_count = count
+
     def _note_new_ring(self) -> None:
-        self._new_ring_s = self._clock.monotonic()
+        self._hurry_until_s = self._clock.monotonic() + HURRY_S
         if not self._is_idle:  # A resting daemon starts its pass by itself, once the drives have spun up.
             self._is_pass_due = True
             self._end_pause()

@@ -377,10 +377,26 @@ def test_only_the_first_interval_can_be_much_shorter(monkeypatch, chosen, expect
     assert pauses == pytest.approx(expected)
 
 
+def test_pauses_are_short_until_the_number_of_stale_partitions_has_stopped_changing(monkeypatch):
+    clock, pauses, stale = SimClock(), [], iter([0, 9, 9, 9, 9, 5, 5])
+    listed = ListedPass(jobs("a"), lambda job: {"without_vote": next(stale)})
+    runner = Runner(listed, Schedule(100.0, moves_data=True), clock, uniform=max)
+
+    def pause(seconds):
+        pauses.append(seconds)
+        clock.advance(40)
+        if len(pauses) == 8:
+            runner.stop()
+
+    monkeypatch.setattr(runner, "_pause", pause)
+    runner.run_forever()
+    assert pauses == pytest.approx([10, 110, 5, 5, 110, 110, 5, 5])
+
+
 @pytest.mark.parametrize("rests", [False, True])
 def test_a_new_ring_starts_and_repeats_the_passes_of_a_daemon_that_moves_data(tmp_path, monkeypatch, rests):
     monkeypatch.setattr(runner_module, "FIRST_PASS_MAX_S", 0.0)
-    monkeypatch.setattr(runner_module, "_NEW_RING_INTERVAL_S", 0.01)
+    monkeypatch.setattr(runner_module, "_HURRIED_INTERVAL_S", 0.01)
     activity = NodeActivity(Waker(tmp_path / "cache"), tmp_path / "cache", str(tmp_path / "drives"), tmp_path)
     activity.poll()
     schedules = Schedule(300.0, moves_data=True), Schedule(300.0), Schedule(3600.0, moves_data=True)
