@@ -8,6 +8,7 @@ call may block on the drive, and raises OSError or DeviceUnavailable if the driv
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from hashlib import blake2b
 from typing import NamedTuple, Protocol, runtime_checkable
 
 from objstore.runtime.checksum import crc32c
@@ -16,6 +17,8 @@ from objstore.wire.fragments import NO_COMMIT, split_digest
 from objstore.wire.replication.records import ReplicatedRecord
 
 DIGEST_BYTES = 16
+EMPTY_DIGEST = blake2b(b"((0, 0), [], b'')", digest_size=DIGEST_BYTES).digest()
+"""The packed engine's digest of a partition without objects."""
 
 
 class PackedObjects(Protocol):
@@ -76,6 +79,14 @@ class PackedObjects(Protocol):
 
     def scan_files(self, partition: str) -> tuple[list[str], list[OSError]]:
         """Works like StoredPartition.scan(), but omits objects that have only records."""
+
+
+@runtime_checkable
+class FileSuffixes(Protocol):
+    """An optional capability of PackedObjects: where the objects are that are not packed, without a scan of them."""
+
+    def file_suffixes(self, partition: str) -> set[str]:
+        """Returns at least the suffixes with objects that inventory() omits."""
 
 
 class RecordSize(NamedTuple):

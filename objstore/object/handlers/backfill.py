@@ -30,8 +30,8 @@ from objstore.wire.replication import summaries
 class BackfillHandler:
     """The handler of backfill requests.
 
-    It pushes packed objects in bulk. Of other objects it pushes only small differences, and leaves large ones to the
-    replicator.
+    It pushes packed objects in bulk, with the files of partitions that have few. Of other partitions it pushes only
+    small differences, and leaves large ones to the replicator.
     """
 
     def __init__(

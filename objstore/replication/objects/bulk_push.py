@@ -1,7 +1,8 @@
 """The push of packed objects to a peer, many partitions per session (record_sender.py).
 
 All packed objects of a partition are offered, without comparing suffix hashes first. Nearly every suffix has a single
-object, so an offer costs about as much as a suffix hash would.
+object, so an offer costs about as much as a suffix hash would. The files of a partition go with them if they are
+few, so that they need no comparison and no session of their own.
 
 A peer that requests a very recent write is probably about to receive it from the proxy. Such a write is offered again
 after a pause, and is sent only if the peer still lacks it.
@@ -12,20 +13,23 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from objstore.peers.failure import NodeFailure
 from objstore.replication.objects.drive_source import DriveSource
-from objstore.replication.objects.plan import BATCH_OBJECTS
+from objstore.replication.objects.plan import BATCH_OBJECTS, SMALL_BYTES, SMALL_OBJECTS
 from objstore.replication.objects.record_sender import BUSY, Offers, RecordSession
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
-from objstore.storage.packing import PackedObjects
+from objstore.storage.packing import FileSuffixes, PackedObjects
 from objstore.storage.replicas import ObjectReplica
 
 SETTLE_S = 1.0
 """The time within which a proxy's write normally reaches all its replicas."""
 BUSY_ATTEMPTS = 5
+SESSION_FILE_BYTES = 128 << 20
+"""A session ends after the partition with which its files reach this size, because it keeps other senders away."""
 
 
 @dataclass(slots=True)
@@ -45,6 +49,14 @@ class PushResult:
         return self.failure is not None and self.failure.status == BUSY
 
 
+class _Inventory(NamedTuple):
+    """The objects to offer of a partition, whether these are all that it has, and the size of those that are files."""
+
+    replicas: list[ObjectReplica]
+    is_complete: bool
+    file_bytes: int = 0
+
+
 @dataclass(frozen=True, slots=True)
 class BulkPush:
     """Pushes from one drive to one peer. Its methods raise DeviceUnavailable or OSError for the local drive.
@@ -61,7 +73,7 @@ class BulkPush:
     sleep: Callable[[float], object]
 
     def partitions(self, partitions: Sequence[int], is_overdue: Callable[[], bool] = bool) -> PushResult:
-        """Pushes the packed objects of these partitions that the peer lacks.
+        """Pushes what the peer lacks of these partitions, except for files that are many or large.
 
         It may push nothing to a peer that does not support records.
 
@@ -114,22 +126,38 @@ class BulkPush:
         """Lazily yields the offers of each session, with the partitions that it completes."""
         offers: dict[str, Sequence[ObjectReplica]] = {}
         complete: list[int] = []
-        free_count = BATCH_OBJECTS
+        free_count, size_bytes = BATCH_OBJECTS, 0
         for partition in partitions:
-            replicas, is_all_packed = self.source.threads.read(self.source.device, self._inventory, str(partition))
+            replicas, is_complete, file_bytes = self.source.threads.read(
+                self.source.device, self._inventory, str(partition)
+            )
             while len(replicas) > free_count:
                 if free_count:
                     offers[str(partition)], replicas = replicas[:free_count], replicas[free_count:]
                 yield offers, complete
-                offers, complete, free_count = {}, [], BATCH_OBJECTS
+                offers, complete, free_count, size_bytes = {}, [], BATCH_OBJECTS, 0
             if replicas:
                 offers[str(partition)] = replicas
                 free_count -= len(replicas)
-            if is_all_packed:
+            if is_complete:
                 complete.append(partition)
+            if (size_bytes := size_bytes + file_bytes) >= SESSION_FILE_BYTES:
+                yield offers, complete
+                offers, complete, free_count, size_bytes = {}, [], BATCH_OBJECTS, 0
         yield offers, complete
 
-    def _inventory(self, partition: str) -> tuple[list[ObjectReplica], bool]:
+    def _inventory(self, partition: str) -> _Inventory:
+        packed, source = self.packed, self.source
+        if not isinstance(packed, FileSuffixes):
+            return _Inventory(packed.inventory(partition), False)
         # An object may change its form during the inventory, so the files are looked for both before and after it.
-        was_all_packed = self.packed.is_all_packed(partition)
-        return self.packed.inventory(partition), was_all_packed and self.packed.is_all_packed(partition)
+        before, replicas = packed.file_suffixes(partition), packed.inventory(partition)
+        suffixes = before | packed.file_suffixes(partition)
+        if not suffixes or len(suffixes) > SMALL_OBJECTS:
+            return _Inventory(replicas, not suffixes)
+        stored = source.engine.partition(source.device, source.subject.policy_index, partition)
+        seen = {each.hash_hex for each in replicas}
+        files = [each for suffix in sorted(suffixes) for each in stored.inventory(suffix) if each.hash_hex not in seen]
+        if len(files) > SMALL_OBJECTS or (size_bytes := stored.body_bytes(files)) > SMALL_BYTES:
+            return _Inventory(replicas, False)
+        return _Inventory(replicas + files, True, size_bytes)

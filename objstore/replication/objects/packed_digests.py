@@ -18,7 +18,7 @@ from objstore.replication.objects.digest_exchange import MatchingPartition, matc
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 from objstore.storage.engine import Engine
-from objstore.storage.packing import packing
+from objstore.storage.packing import EMPTY_DIGEST, packing
 from objstore.wire.replication.summaries import PartitionSummary
 
 ROUNDS = 4
@@ -77,7 +77,8 @@ def compare(
         if not response:
             found.unsupported.add(node.id)
         for partition, summary in response.items():
-            rounds[node.id, partition] += 1
+            # A write in between seldom explains an empty replica, and a new drive has thousands of them.
+            rounds[node.id, partition] += ROUNDS if summary.digest == EMPTY_DIGEST else 1
             if summary.digest == local[partition].digest:
                 found.unmatched[node.id].discard(partition)
         return response

@@ -127,7 +127,6 @@ class RecordSession:
         """Returns the number of objects sent."""
         source = self.source
         ordered = source.threads.read(source.device, self.packed.in_storage_order, pairs) if pairs else []
-        # A large object may have replaced a packed one since it was offered.
         others = sorted(set(pairs) - set(ordered)) if len(ordered) < len(pairs) else []
         if not has_records:
             ordered, others = [], ordered + others

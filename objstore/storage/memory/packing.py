@@ -37,7 +37,10 @@ class MemoryPacking:
         return [each for each in found if self._is_packed(partition, each.hash_hex)]
 
     def is_all_packed(self, partition: str) -> bool:
-        return all(self._is_packed(partition, hash_hex) for hash_hex in self.partition(partition).scan()[0])
+        return not self.file_suffixes(partition)
+
+    def file_suffixes(self, partition: str) -> set[str]:
+        return {each[-3:] for each in self.partition(partition).scan()[0] if not self._is_packed(partition, each)}
 
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         return sorted(each for each in objects if self._is_packed(*each))

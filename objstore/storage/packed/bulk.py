@@ -83,7 +83,7 @@ class BulkAccess:
             yield blake2b(repr(state).encode(), digest_size=DIGEST_BYTES).digest()
 
     def inventory(self, partition: str) -> list[ObjectReplica]:
-        file_suffixes, found = self._file_suffixes(partition), []
+        file_suffixes, found = self.file_suffixes(partition), []
         rows = self.drive.partition_rows(partition)
         expired = set(expired_keys(rows, self.rules()))
         for key, row in rows.items():
@@ -101,7 +101,11 @@ class BulkAccess:
         return found
 
     def is_all_packed(self, partition: str) -> bool:
-        return not self._file_suffixes(partition)
+        return not self.file_suffixes(partition)
+
+    def file_suffixes(self, partition: str) -> set[str]:
+        self.drive.places.gather(partition)
+        return set(filter(is_suffix, file_names(f"{self.drive.top}/{partition}")))
 
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         view, by_key = self.drive.log.view(), {bytes.fromhex(each[1]): each for each in objects}
@@ -110,7 +114,7 @@ class BulkAccess:
 
     def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[ReplicatedRecord] | None]:
         drive, keys = self.drive, [bytes.fromhex(hash_hex) for _, hash_hex in objects]
-        file_suffixes = {partition: self._file_suffixes(partition) for partition in {each[0] for each in objects}}
+        file_suffixes = {partition: self.file_suffixes(partition) for partition in {each[0] for each in objects}}
         view = drive.log.view()
         rows = {} if view is None else view.rows_of(keys)
         for (partition, hash_hex), key in zip(objects, keys, strict=True):
@@ -121,7 +125,7 @@ class BulkAccess:
     def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
         drive, confirmed = self.drive, list(confirmed)
         # Superseded files go first, or they would become live when the records are removed.
-        file_suffixes = self._file_suffixes(partition)
+        file_suffixes = self.file_suffixes(partition)
         for replica in confirmed:
             if replica.hash_hex[-3:] in file_suffixes:
                 drive.settle(drive.address(partition, replica.hash_hex))
@@ -145,7 +149,7 @@ class BulkAccess:
             for key, row in drive.partition_rows(partition).items()
             if b"#" in row and is_written_since(row, since_ns) and committed_index(row) != fragment_index
         }
-        if self._file_suffixes(partition):
+        if self.file_suffixes(partition):
             found.update(drive.files.partition(drive.device, drive.policy_index, partition).changed_since(since_ns))
         return iter(sorted(found))
 
@@ -226,10 +230,6 @@ class BulkAccess:
         if not os.access(f"{drive.top}/{partition}", os.F_OK):
             return {}
         return drive.files.hashes(drive.device, drive.policy_index, partition, relist=True)
-
-    def _file_suffixes(self, partition: str) -> set[str]:
-        self.drive.places.gather(partition)
-        return set(filter(is_suffix, file_names(f"{self.drive.top}/{partition}")))
 
 
 def _record_sizes(rows: dict[bytes, bytes]) -> dict[str, list[RecordSize]]:

@@ -418,6 +418,19 @@ def test_a_backfill_brings_everything_and_confirms_every_partition(nodes, copies
     assert backfill.confirmed(shared, reply.headers, reply.body) == set(shared)
     assert all(state(copies, 1, name) == state(copies, 0, name) for name in names)
     assert sum(size > 0 for size in commits) == 1
+    assert len(nodes.asked("object", "SSYNC")) == 1 and None not in kinds(nodes)
+
+
+@pytest.mark.parametrize(("limit", "is_complete"), [(None, True), ("SMALL_OBJECTS", False), ("SMALL_BYTES", False)])
+def test_a_bulk_push_completes_a_partition_only_with_its_files(copies, monkeypatch, limit, is_complete):
+    source, target, _ = copies.primaries(NAME)
+    copies.put(source, NAME, LARGE)
+    if limit:
+        monkeypatch.setattr(bulk_push, limit, 0)
+    replicator, partition = copies.replicator(source), int(copies.partition(NAME))
+    node = next(each for each in replicator.rings.seen[0].primaries(partition) if each.id == target)
+    pushed = replicator.deliverer.push_packed(node, f"sd{source}", 0, [partition])
+    assert (pushed.complete == {partition}) == bool(copies.live(target, NAME)) == is_complete
 
 
 @pytest.mark.long
