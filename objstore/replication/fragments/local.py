@@ -14,6 +14,7 @@ from objstore.storage.engine import CRC_HEADER, Engine, StoredPartition
 from objstore.storage.packing import packing, records_of
 from objstore.storage.replicas import DamagedObject, ObjectReplica
 from objstore.storage.resolve import LiveSet, resolve, versions_of
+from objstore.wire.fragments import split_digest
 from objstore.wire.replication.fragments import RECORD_BODY_BYTES, RECORDS_BYTES, FragmentSummary, Holding, digest_of
 from objstore.wire.replication.records import ReplicatedRecord
 
@@ -60,6 +61,10 @@ class LocalFragments:
         if packed is None:
             return self.partition(partition).changed_since(since_ns)
         return packed.irregular_since(str(partition), index, since_ns)
+
+    def has_only(self, partition: int, index: int) -> bool:
+        """Returns whether all fragments of a partition have this index, which its digest may not show."""
+        return all(split_digest(each).keys() <= {None, index} for each in self.hashes(partition).values())
 
     def holdings(self, partition: int, hashes: Sequence[str]) -> dict[str, Holding]:
         return dict(zip(hashes, map(holding_of, self.partition(partition).live_sets(hashes)), strict=True))

@@ -29,6 +29,11 @@ def index_of(member: ReplicaLocation) -> int:
     return index
 
 
+def is_regular(holding: Holding, index: int) -> bool:
+    """Returns whether all fragments of an object on a member are committed, and have that member's index."""
+    return all(each.is_committed and each.index == index for each in holding.versions.fragments)
+
+
 class ObjectState(NamedTuple):
     """What the members that have responded have of one object.
 

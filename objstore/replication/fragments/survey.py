@@ -2,7 +2,8 @@
 
 It compares suffix hashes without their fragment indexes. A member whose hash of a suffix equals the local one has the
 same objects, and one without the suffix has none. Only the remaining members are asked for an inventory, so a survey
-after the loss of a drive needs none. The objects are yielded in batches, which bounds the memory.
+after the loss of a drive needs none. A member whose digest has just shown its hashes is not asked at all. The objects
+are yielded in batches, which bounds the memory.
 """
 
 from __future__ import annotations
@@ -10,13 +11,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 from objstore.peers.failure import NodeFailure
 from objstore.peers.fragment_calls import FragmentCalls
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.fragments.local import LocalFragments, holdings_of
-from objstore.replication.fragments.plan import NOTHING, ObjectState, index_of
+from objstore.replication.fragments.plan import NOTHING, ObjectState, index_of, is_regular
 from objstore.replication.objects.drive_source import inventories
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.disk.device_threads import DeviceThreads
@@ -32,6 +33,22 @@ FOREIGN_SUFFIXES = 32
 class CallGuard(Protocol):
     def call(self, node: ReplicaLocation, request: Callable[[], T | NodeFailure]) -> T | NodeFailure:
         """Makes a request to a member, unless its server has recently timed out."""
+
+
+class KnownMembers(NamedTuple):
+    """What an exchange of digests has shown about the other members, by drive ID.
+
+    It only saves requests in finding repairs. No drive becomes in sync by it, and no partition is cached as in sync.
+
+    equal: Those that have the same objects as the local drive.
+    empty: Those that have none.
+    """
+
+    equal: frozenset[int] = frozenset()
+    empty: frozenset[int] = frozenset()
+
+
+NONE_KNOWN = KnownMembers()
 
 
 @dataclass
@@ -59,18 +76,23 @@ class Survey:
     def responding(self) -> list[ReplicaLocation]:
         return [each for each in self.members if each.id not in self.failures]
 
-    def compare(self, recalculate: Sequence[str] = ()) -> None:
+    def compare(self, recalculate: Sequence[str] = (), known: KnownMembers = NONE_KNOWN) -> None:
         """Fetches the suffix hashes of all members. `recalculate` names local suffixes whose hashes are invalid."""
-        tokens = {}
-        for member in self.members:
-            if member.id != self.own.id:
-                where = member, self.local.policy_index, str(self.partition)
-                remote = self._request(member, partial(self.hash_calls.suffix_hashes, *where, is_erasure_coded=True))
-                if remote is not None:
-                    self._hashes[member.id], tokens[member.id] = _comparable(remote.by_suffix, member), remote.stamp
-        own = self.threads.run(self.local.device, self.local.hashes, self.partition, recalculate)
-        self._hashes[self.own.id] = _comparable(own, self.own)
-        self.tokens = {number: token for number, token in tokens.items() if self._hashes[number] == self._own_hashes}
+        tokens, others = {}, [each for each in self.members if each.id != self.own.id]
+        unknown = [each for each in others if each.id not in known.equal and each.id not in known.empty]
+        for member in unknown:
+            where = member, self.local.policy_index, str(self.partition)
+            remote = self._request(member, partial(self.hash_calls.suffix_hashes, *where, is_erasure_coded=True))
+            if remote is not None:
+                self._hashes[member.id], tokens[member.id] = _comparable(remote.by_suffix, member), remote.stamp
+        if others and not unknown:
+            # There is nothing to compare the hashes with, so they are not computed.
+            own = dict.fromkeys(self.threads.run(self.local.device, self.local.partition(self.partition).suffixes), "")
+        else:
+            hashes = self.threads.run(self.local.device, self.local.hashes, self.partition, recalculate)
+            own = _comparable(hashes, self.own)
+        self._hashes |= dict.fromkeys((self.own.id, *known.equal), own) | {each: {} for each in known.empty}
+        self.tokens = {number: token for number, token in tokens.items() if self._hashes[number] == own}
 
     @property
     def is_empty(self) -> bool:
@@ -105,7 +127,8 @@ class Survey:
 
     def _states(self, suffixes: Sequence[str], own: Mapping[str, Holding]) -> list[ObjectState]:
         # A prepared fragment may have arrived since the hashes were compared, so it is never presumed on a member.
-        unsettled = {hash_hex[-3:] for hash_hex, holding in own.items() if holding.versions.prepared}
+        # Neither is a fragment with the wrong index, which a digest does not show.
+        unsettled = {hash_hex[-3:] for hash_hex, holding in own.items() if not is_regular(holding, index_of(self.own))}
         listed: dict[int, tuple[set[str], Mapping[str, Holding] | None]] = {}
         for member in self.responding:
             hashes = self._hashes[member.id]

@@ -1,9 +1,10 @@
 """Decides when a stale member of an erasure-coded partition is in sync again (replication/backfill.py).
 
-The other members' reconstructors rebuild its fragments. The member itself surveys them, and is in sync when it has its
-own fragment of everything that they have (replication/fragments/plan.py). It must hear from every member, or from k
-in-sync members if no replica is moving: those include one of every quorum to which it can have belonged. It counts only
-members that regard it as a primary, because their proxies could otherwise still acknowledge writes without it.
+The other members' reconstructors rebuild its fragments. The member is in sync when it has its own fragment of
+everything that they have. Equal digests prove that if all its fragments have its index. Otherwise it surveys the others
+(replication/fragments/plan.py). It must hear from every member, or from k in-sync members if no replica is moving:
+those include one of every quorum to which it can have belonged. It counts only members that regard it as a primary,
+because their proxies could otherwise still acknowledge writes without it.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import chain
 
 from objstore.consistency.joint_quorum import replica_slots_of
@@ -63,16 +65,15 @@ class CatchUpCheck:
             each: found for each, found in self._query(own_id, members).items() if self._suffice(members[each], found)
         }
         indexes = {each: index_of(own[each]) for each in responses}
-        local_summaries = (
-            self.transfers.threads.run(local.device, local.summaries, indexes, self.clock) if responses else {}
-        )
+        local_summaries = self.transfers.own_summaries(local, indexes, self.clock)
         equal = {
             each
             for each in local_summaries
             if all(other.digest == local_summaries[each].digest for other in responses[each].values())
         }
-        # Equal digests may hide fragments with the wrong index, so they spare only an empty partition the survey.
-        equal = self.transfers.threads.run(local.device, _empty, local, equal)
+        # Equal digests may hide fragments with the wrong index.
+        run = partial(self.transfers.threads.run, local.device)
+        equal = {each for each in sorted(equal) if run(local.has_only, each, indexes[each])}
         awaited = self._awaited(local, {each: responses[each] for each in local_summaries}, local_summaries)
         surveyed = {
             each: members[each]

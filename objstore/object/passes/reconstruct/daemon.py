@@ -1,10 +1,10 @@
 """The object reconstructor, which gives every primary of an erasure-coded partition its own fragment of each object.
 
-A pass has two stages. The first finds out what is missing, at a cost that follows the changes: partitions that are
+A pass has two main stages. The first finds out what is missing, at a cost that follows the changes: partitions that are
 cached as in sync need a check of change tokens, changed ones an exchange of digests, and only those that differ a
 survey, unless their rebuild is the share of other members (shares.py). The second stage repairs, in the order of how
 many more fragments an object can lose. It ends after a time budget, so that a failure during a long rebuild changes the
-order.
+order. The pass ends with the backfill of stale drives, which can thus confirm what it has just rebuilt.
 
 A handoff copies each fragment to the primary of its index, and removes it once that has confirmed it, as the replicator
 does with objects. A crash at any point leaves too many fragments, never too few. See
@@ -58,7 +58,7 @@ from objstore.object.passes.reconstruct.partition import (
 )
 from objstore.object.passes.reconstruct.prepared import PreparedVersions
 from objstore.object.passes.reconstruct.report import POSTPONED, PROGRESS, STATS, PartitionHealth, PassFindings
-from objstore.object.passes.reconstruct.shares import takeover_urgency
+from objstore.object.passes.reconstruct.shares import known_members, takeover_urgency
 from objstore.object.passes.reconstruct.transfers import FragmentTransfers
 from objstore.object.passes.replicate.handoff import Handoff
 from objstore.object.passes.replicate.transfer import TransferResult
@@ -67,6 +67,7 @@ from objstore.peers.failure import NodeFailure
 from objstore.replication.backfill import Backfill
 from objstore.replication.fragments.plan import index_of
 from objstore.replication.fragments.push import BYTES, COPIED, REBUILT
+from objstore.replication.fragments.survey import NONE_KNOWN, KnownMembers
 from objstore.replication.horizon import HorizonTracker
 from objstore.replication.objects.leftover_files import LeftoverFiles
 from objstore.replication.objects.ssync_sender import SsyncPartition
@@ -75,7 +76,7 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
-from objstore.wire.replication.fragments import PARTITIONS_MAX
+from objstore.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary
 
 NAME = "object-reconstructor"
 REPAIR_BUDGET_S = 300.0
@@ -99,6 +100,19 @@ ReconstructJob = (
 )
 _SecondStageJob = FragmentRepairJob | TakeoverJob | FragmentHandoffJob
 _PartitionsJob = SummaryJob | TakeoverJob | FragmentSurveyJob | FragmentRepairJob
+
+
+class _Digests(NamedTuple):
+    """The summaries of a partition. `own` is None if it is unreadable, and `others` has those that have arrived."""
+
+    partition: MemberPartition
+    responding: list[ReplicaLocation]
+    own: FragmentSummary | None
+    others: list[tuple[ReplicaLocation, FragmentSummary]]
+
+    @property
+    def known(self) -> KnownMembers:
+        return known_members(self.own, {node.id: each for node, each in self.others}) if self.own else NONE_KNOWN
 
 
 class _EqualPartition(NamedTuple):
@@ -142,6 +156,7 @@ class ObjectReconstructor:
         self._inspector = WriteInspector(self.clock)
         self._first_stage: deque[ReconstructJob] = deque()
         self._second_stage: list[_SecondStageJob] = []
+        self._stale: list[tuple[str, int]] = []
         self._findings = PassFindings(self.transfers.schemes)
         self._scope = PassScope()
         self._started_s = self._reported_s = self._deadline_s = -math.inf
@@ -150,7 +165,7 @@ class ObjectReconstructor:
 
     def jobs(self, scope: PassScope) -> Iterator[ReconstructJob]:
         self._scope, self._started_s = scope, self.clock.monotonic()
-        self._first_stage, self._second_stage = deque(), []
+        self._first_stage, self._second_stage, self._stale = deque(), [], []
         self._findings = PassFindings(self.transfers.schemes)
         self.prepared.begin_pass()
         every = self.rings.reload()
@@ -161,7 +176,8 @@ class ObjectReconstructor:
         devices = [device for device in self.devices.names() if scope.has_device(device)]
         for policy_index, ring in rings.items():
             for device in devices:
-                yield from backfill_jobs(self.backfills[policy_index], self.here, device, policy_index, ring)
+                if any(backfill_jobs(self.backfills[policy_index], self.here, device, policy_index, ring)):
+                    self._stale.append((device, policy_index))
                 try:
                     yield from self._of_device(device, policy_index, ring)
                     is_whole = is_settled(self.transfers.engines[policy_index], device, policy_index, ring)
@@ -178,10 +194,21 @@ class ObjectReconstructor:
             while self._first_stage:
                 yield self._first_stage.popleft()
             return
+        if not self._second_stage:
+            yield from self._backfill_jobs()
+            return
         jobs, self._second_stage, now_s = self._second_stage, [], self.clock.monotonic()
         self._deadline_s = now_s + max(REPAIR_BUDGET_S, REPAIR_BUDGET_FACTOR * (now_s - self._started_s))
         self.random.shuffle(jobs)
         yield from sorted(_combined(jobs), key=lambda job: job.urgency)
+
+    def _backfill_jobs(self) -> Iterator[ObjectBackfillJob]:
+        """Reads the sync states again, because they and the rings may have changed during the pass."""
+        stale, self._stale = self._stale, []
+        for device, policy_index in stale:
+            ring = self.rings.current(policy_index)
+            assert ring is not None, "a ring that has been loaded is never lost"
+            yield from backfill_jobs(self.backfills[policy_index], self.here, device, policy_index, ring)
 
     def _of_device(self, device: str, policy_index: int, ring: Ring) -> Iterator[ReconstructJob]:
         unchanged, others, overlooked = self._unchanged.split(device, policy_index, ring, self._scope)
@@ -234,7 +261,7 @@ class ObjectReconstructor:
             elif isinstance(job, FragmentRepairJob):
                 self._repair(job, ring, counts)
             elif (partition := self._partition(job, job.partition, ring, counts)) is not None:
-                self._survey(job, partition)
+                self._survey(job, replace(partition, known=job.known))
         except (DomainError, OSError) as error:
             self._fail(counts, job, str(error))
         return +counts
@@ -269,44 +296,54 @@ class ObjectReconstructor:
         if not partitions:
             return
         transfers, local = self.transfers, partitions[0].local
-        indexes = {each.number: index_of(each.own) for each in partitions}
-        local_summaries = transfers.threads.run(job.device, local.summaries, indexes, self.clock)
-        members = {each.number: each.members for each in partitions if each.number in local_summaries}
-        responses = transfers.summaries(job.policy_index, partitions[0].own.id, members)
-        silent = {number: each for number, each in responses.items() if isinstance(each, NodeFailure)}
-        for failure in silent.values():
+        compared, failures = self._digests(partitions)
+        for failure in failures:
             self._fail(counts, job, failure.reason)
             counts[POSTPONED] += failure.is_postponed
         equal: list[_EqualPartition] = []
         later: dict[Urgency, list[int]] = {}
         taken: list[MemberPartition] = []
-        for partition in partitions:
-            number, own = partition.number, local_summaries.get(partition.number)
-            responding = [each for each in partition.members if each.id not in silent]
-            remotes = [
-                (node, remote)
-                for node in responding
-                if isinstance(response := responses.get(node.id), Mapping) and (remote := response.get(number))
-            ]
+        for digests in compared:
+            partition, responding, own, remotes = digests
+            number = partition.number
             tokens = [(node, remote.token) for node, remote in remotes if own and remote.digest == own.digest]
             same, stale = {node.id for node, _ in tokens}, {node.id for node, each in remotes if not each.is_in_sync}
             if own is not None and len(tokens) == len(responding) - 1:
                 equal.append(_EqualPartition(partition, responding, own.token, tokens))
             elif isinstance(job, TakeoverJob):
-                taken.append(partition)
+                taken.append(replace(partition, known=digests.known))
             elif urgency := takeover_urgency(partition.scheme, number, partition.own, responding, same, stale):
                 later.setdefault(urgency, []).append(number)
             else:
-                self._queue_survey(job, number)
+                self._queue_survey(job, number, digests.known)
         for urgency, numbers in later.items():
             self._second_stage += _takeover_jobs(job.device, job.policy_index, numbers, urgency)
         while equal:
-            wanted = [(each.partition.number, indexes[each.partition.number]) for each in equal]
+            wanted = [(each.partition.number, index_of(each.partition.own)) for each in equal]
             inspected = transfers.threads.run(job.device, self._inspector.inspect_leading, local, wanted)
             for found in inspected:
                 self._conclude(job, equal.pop(0), found)
         if taken and isinstance(job, TakeoverJob):
             self._take_over(job, taken)
+
+    def _digests(self, partitions: Sequence[MemberPartition]) -> tuple[list[_Digests], list[NodeFailure]]:
+        """Exchanges the digests of partitions of one drive. Also returns the failures of the other members."""
+        local, indexes = partitions[0].local, {each.number: index_of(each.own) for each in partitions}
+        own = self.transfers.own_summaries(local, indexes, self.clock)
+        members = {each.number: each.members for each in partitions if each.number in own}
+        responses = self.transfers.summaries(local.policy_index, partitions[0].own.id, members)
+        silent = {number: each for number, each in responses.items() if isinstance(each, NodeFailure)}
+        found = []
+        for partition in partitions:
+            responding = [each for each in partition.members if each.id not in silent]
+            others = [
+                (node, remote)
+                for node in responding
+                if isinstance(response := responses.get(node.id), Mapping)
+                and (remote := response.get(partition.number))
+            ]
+            found.append(_Digests(partition, responding, own.get(partition.number), others))
+        return found, list(silent.values())
 
     def _conclude(self, job: SummaryJob | TakeoverJob, equal: _EqualPartition, found: Irregularities | None) -> None:
         """Acts on the inspection of a partition whose digests are equal."""
@@ -322,9 +359,9 @@ class ObjectReconstructor:
         if found is not None and not found.prepared and len(equal.responding) == len(partition.members):
             self._remember(partition, equal.own_token, equal.tokens)
 
-    def _queue_survey(self, job: SummaryJob | TakeoverJob, number: int) -> None:
+    def _queue_survey(self, job: SummaryJob | TakeoverJob, number: int, known: KnownMembers = NONE_KNOWN) -> None:
         key = f"{place(job.device, job.policy_index)}/{number}"
-        self._first_stage.append(FragmentSurveyJob(key, job.device, job.policy_index, number))
+        self._first_stage.append(FragmentSurveyJob(key, job.device, job.policy_index, number, known=known))
 
     def _survey(self, job: FragmentSurveyJob, partition: MemberPartition) -> None:
         before = self._token(partition)
@@ -336,7 +373,9 @@ class ObjectReconstructor:
             self._findings.total += share
             key = f"{job.key}: tolerance {urgency.tolerance}{', takeover' if urgency.is_takeover else ''}"
             self._second_stage.append(
-                FragmentRepairJob(key, job.device, job.policy_index, job.partition, urgency, share)
+                FragmentRepairJob(
+                    key, job.device, job.policy_index, job.partition, urgency, share, is_for_stale=any(job.known)
+                )
             )
         irregular = self._inspect(partition, may_skip=not found.has_prepared)
         is_regular = irregular is not None and not any(irregular)
@@ -370,6 +409,9 @@ class ObjectReconstructor:
         if not partitions:
             return
         advance(0)
+        if job.is_for_stale and self._has_time(job):
+            # The surveys report the members that do not respond.
+            partitions = [replace(each.partition, known=each.known) for each in self._digests(partitions)[0]]
         found = repair_together(
             partitions, job.urgency, lambda: advance(counts[REBUILT] + counts[COPIED]), partial(self._has_time, job)
         )
@@ -490,7 +532,7 @@ def _combined(jobs: Sequence[_SecondStageJob]) -> Iterator[_SecondStageJob]:
         else:
             yield job
     for first, *more in (group for own in groups_of.values() for group in own):
-        yield replace(first, more=tuple(more))
+        yield replace(first, more=tuple(more), is_for_stale=any(each.is_for_stale for each in (first, *more)))
 
 
 def _summary_jobs(device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[SummaryJob]:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from objstore.daemon.pass_ import PassJob
 from objstore.object.passes.reconstruct.partition import Urgency
+from objstore.replication.fragments.survey import NONE_KNOWN, KnownMembers
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,11 +22,13 @@ class FragmentSurveyJob(PassJob):
     """The survey of a partition whose members differ.
 
     overlooked: The suffixes with out-of-band changes, whose cached hashes are invalid.
+    known: What the digests have shown.
     """
 
     policy_index: int
     partition: int
     overlooked: tuple[str, ...] = ()
+    known: KnownMembers = NONE_KNOWN
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +37,7 @@ class FragmentRepairJob(PassJob):
 
     share: The number of fragments that it adds to the node's progress.
     more: The jobs of further partitions of the drive and policy, which are repaired together with this one.
+    is_for_stale: Whether a stale member lacks any of them, so that an exchange of digests saves requests.
     """
 
     policy_index: int
@@ -41,6 +45,7 @@ class FragmentRepairJob(PassJob):
     urgency: Urgency
     share: int
     more: tuple[FragmentRepairJob, ...] = ()
+    is_for_stale: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ import logging
 import random
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
 
@@ -22,7 +22,7 @@ from objstore.object.passes.replicate.handoff import LOCK_TIMEOUT_S
 from objstore.replication.fragments.local import LocalFragments
 from objstore.replication.fragments.plan import ObjectState, index_of, is_accountable, repairs, surplus, tolerance
 from objstore.replication.fragments.push import Delivery, PushOutcome
-from objstore.replication.fragments.survey import Survey
+from objstore.replication.fragments.survey import NONE_KNOWN, KnownMembers, Survey
 from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
@@ -72,6 +72,7 @@ class MemberPartition:
     """One partition on a drive that is its member. The methods raise DomainError or OSError for that drive.
 
     counts: The job's counters, which the methods update.
+    known: What digests have just shown about the other members.
     """
 
     transfers: FragmentTransfers
@@ -82,6 +83,7 @@ class MemberPartition:
     clock: Clock
     random: random.Random
     counts: Counter[str]
+    known: KnownMembers = NONE_KNOWN
 
     @property
     def scheme(self) -> ErasureScheme:
@@ -110,7 +112,7 @@ class MemberPartition:
 
     def _survey(self, overlooked: Sequence[str], visit: Callable[[Sequence[ObjectState]], None]) -> Assessment:
         survey = self.transfers.survey(self.local, self.number, self.own, self.members)
-        survey.compare(overlooked)
+        survey.compare(overlooked, self.known)
         if survey.is_empty:
             return Assessment(PartitionHealth(self.scheme.parity_fragments), tokens=[])
         found = Assessment(PartitionHealth(tolerance_among(self.scheme, survey.responding)))
@@ -212,10 +214,12 @@ def repair_together(
         before = found.pop(number := partition.number)
         if number not in pending.touched:
             found[number] = before
-        elif 0 < before.missing == pending.rebuilt[number] == before.needs.total() and is_clean:
+        elif (
+            is_clean and 0 < before.needs.total() == pending.sent[number] and before.missing == pending.rebuilt[number]
+        ):
             found[number] = Assessment(PartitionHealth(first.scheme.parity_fragments), has_prepared=before.has_prepared)
         elif number not in pending.skipped:
-            found[number] = partition.assess()
+            found[number] = replace(partition, known=NONE_KNOWN).assess()
     return found
 
 
@@ -223,7 +227,7 @@ class _PendingRepairs:
     """The deliveries that surveys have collected.
 
     touched, skipped: The partitions that have had any, and those for which some have come too late.
-    rebuilt: The number of rebuilt fragments, by partition.
+    sent, rebuilt: The number of fragments that were sent, and of those that were rebuilt, by partition.
     """
 
     def __init__(self, sender: MemberPartition, on_batch: Callable[[], None], has_time: Callable[[], bool]) -> None:
@@ -233,6 +237,7 @@ class _PendingRepairs:
         self._by_target: dict[int, tuple[ReplicaLocation, dict[str, Delivery]]] = {}
         self.touched: set[int] = set()
         self.skipped: set[int] = set()
+        self.sent: Counter[int] = Counter()
         self.rebuilt: Counter[int] = Counter()
 
     def add(self, deliveries: Iterable[tuple[ReplicaLocation, Delivery]]) -> None:
@@ -253,6 +258,7 @@ class _PendingRepairs:
                     self.skipped.update(placed[each] for each in hashes)
                 else:
                     outcome = self._sender.deliver(target, [deliveries[each] for each in hashes])
+                    self.sent.update(placed[each] for each in outcome.rebuilt | outcome.copied)
                     self.rebuilt.update(placed[each] for each in outcome.rebuilt)
                     self._on_batch()
 

@@ -3,16 +3,32 @@
 After the loss of a drive, every partition differs on every member. A survey by each of them, and a second one to take
 over, would cost several times as much as the rebuild of a small partition. A member therefore leaves a partition
 unsurveyed until it has finished its own share. A wrong guess only changes the order of the work.
+
+The digests also tell a survey of such a partition what most members have, so that it needs few requests or none.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 
 from objstore.core.policy import ErasureScheme
 from objstore.object.passes.reconstruct.partition import Urgency, tolerance_among
 from objstore.replication.fragments.plan import index_of
+from objstore.replication.fragments.survey import NONE_KNOWN, KnownMembers
 from objstore.ring.model import ReplicaLocation
+from objstore.storage.packing import EMPTY_DIGEST
+from objstore.wire.replication.fragments import FragmentSummary, digest_of
+
+_EMPTY = EMPTY_DIGEST, digest_of({}, 0)
+
+
+def known_members(own: FragmentSummary, others: Mapping[int, FragmentSummary]) -> KnownMembers:
+    """Returns what the digests show if only stale members differ, and nothing otherwise. others: By drive ID."""
+    differing = {number: each for number, each in others.items() if each.digest != own.digest}
+    if not differing or any(each.is_in_sync for each in differing.values()):
+        return NONE_KNOWN
+    empty = frozenset(number for number, each in differing.items() if each.digest in _EMPTY)
+    return KnownMembers(frozenset(others.keys() - differing.keys()), empty)
 
 
 def takeover_urgency(

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
+from itertools import islice
 
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import ErasureScheme
@@ -20,10 +22,11 @@ from objstore.replication.fragments.survey import Survey
 from objstore.replication.objects.drive_source import BandwidthLimit, DriveSource
 from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSender
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import Engines
 from objstore.storage.replicas import ObjectReplica
-from objstore.wire.replication.fragments import FragmentSummary, Holding
+from objstore.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary, Holding
 from objstore.wire.replication.ssync import Purpose
 
 CONFIRMING = Purpose(is_confirming=True)
@@ -62,7 +65,7 @@ class FragmentTransfers:
     def summaries(
         self, policy_index: int, own: int, members: Mapping[int, Sequence[ReplicaLocation]]
     ) -> dict[int, Mapping[int, FragmentSummary] | NodeFailure | None]:
-        """Asks each other member once about all the partitions that it shares with the drive whose ID is `own`.
+        """Asks each other member about all the partitions that it shares with the drive whose ID is `own`.
 
         members: The members by partition.
         Returns the responses by drive ID, as FragmentCalls.summaries() does.
@@ -74,9 +77,29 @@ class FragmentTransfers:
                     shared.setdefault(node.id, (node, {}))[1][partition] = index_of(node)
 
         def ask(node: ReplicaLocation, indexes: dict[int, int]) -> Mapping[int, FragmentSummary] | NodeFailure | None:
-            return self.absences.call(node, lambda: self.calls.summaries(node, policy_index, indexes, own))
+            found: dict[int, FragmentSummary] = {}
+            # A response ends when the member's time is up.
+            while left := _following(indexes, found):
+                more = self.absences.call(node, partial(self.calls.summaries, node, policy_index, left, own))
+                if not isinstance(more, dict):
+                    return more
+                if not more:
+                    break
+                found |= more
+            return found
 
         return {number: ask(node, indexes) for number, (node, indexes) in shared.items()}
+
+    def own_summaries(
+        self, local: LocalFragments, indexes: Mapping[int, int], clock: Clock
+    ) -> dict[int, FragmentSummary]:
+        """Works like LocalFragments.summaries(), but only an unreadable partition ends it early."""
+        found: dict[int, FragmentSummary] = {}
+        while left := _following(indexes, found):
+            if not (more := self.threads.run(local.device, local.summaries, left, clock)):
+                break
+            found |= more
+        return found
 
     def deliver(
         self,
@@ -120,6 +143,11 @@ class FragmentTransfers:
                 return TransferResult(counts, frozenset(confirmed - unsure), outcome.failure)
             confirmed -= {each.hash_hex for each in deliveries} - outcome.present
         return TransferResult(counts, frozenset(confirmed))
+
+
+def _following(indexes: Mapping[int, int], done: Container[int]) -> dict[int, int]:
+    """Returns as many of the remaining partitions as one request takes."""
+    return dict(islice(((each, index) for each, index in indexes.items() if each not in done), PARTITIONS_MAX))
 
 
 def _parts_for(hash_hex: str, holding: Holding, index: int) -> list[Delivery]:

@@ -221,6 +221,33 @@ def test_each_partition_of_a_replaced_drive_is_surveyed_only_by_the_member_that_
     assert surveyed == Counter({drives.partition(name) for name in own})
 
 
+def test_a_drive_is_rebuilt_and_becomes_in_sync_without_a_request_for_a_single_partition(drives):
+    for name in NAMES:
+        drives.put(name, SMALL + name.encode())
+    drives.replace_drive(0)
+    drives.run(1, 2, 3, 4, 0)
+    assert all(drives.is_in_sync(name, 0) for name in NAMES if 0 in drives.primaries(name))
+    assert not asked(drives, None) and not asked(drives, "") and not asked(drives, fragments.INVENTORY)
+
+
+def test_equal_digests_leave_a_drive_stale_that_has_a_fragment_with_the_wrong_index(drives):
+    stale = drives.primaries(NAME)[0]
+    drives.put(NAME, SMALL, (1, 2, 3))
+    drives.replace_drive(stale)
+    drives.store(stale, NAME, SMALL, Fragment(OLD, 1))
+    reconstructor = drives.reconstructors[stale]
+    backfill = reconstructor.backfills[0]
+    assert backfill.catch_up(f"sd{stale}", backfill.lacking(f"sd{stale}", drives.ring, stale)) == 1
+    assert not drives.is_in_sync(NAME, stale)
+
+
+def test_digests_that_take_several_responses_cause_no_survey(drives, monkeypatch):
+    monkeypatch.setattr("objstore.replication.fragments.local.TIME_BUDGET_S", -1.0)
+    for name in NAMES:
+        drives.put(name, SMALL)
+    assert not drives.run(0)["surveyed"]
+
+
 def test_one_member_takes_over_the_shares_of_reconstructors_that_do_not_run(drives):
     for name in NAMES:
         drives.put(name, SMALL + name.encode())
