@@ -31,6 +31,7 @@ from objstore.object.handlers.read import ReadHandler
 from objstore.object.handlers.replicate import ReplicateHandler
 from objstore.object.handlers.second_links import linking_ahead
 from objstore.object.handlers.ssync import SsyncHandler
+from objstore.object.handlers.ssync_pace import ReceivingPace
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.handlers.stage import StageHandler
 from objstore.object.handlers.stage_records import StageRecords
@@ -121,7 +122,7 @@ def build(
     )
     # Replication has its own threads, so that client reads do not queue behind hashing while a drive is refilled.
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk, devices.root))
-    read = ReadHandler(context)
+    read = ReadHandler(context, ReadHandler(replication))
     late, aborted = LateWrites(context), AbortedWrites(context)
     commits = VersionCommits(context)
     slots = ReplicationSlots(devices, GreenFs())
@@ -139,6 +140,7 @@ def build(
                 slots,
                 aborted.wrap_replicated(late.wrap_replicated(_writes(replication))),
                 RecordReceiver(replication, late, aborted),
+                None if cluster.prefers_repair else ReceivingPace(threads.is_in_use),
             ),
         },
         own_handlers={

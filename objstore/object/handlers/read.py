@@ -12,6 +12,7 @@ from functools import partial
 from objstore.core.errors import Corrupt, Damaged, InsufficientStorage
 from objstore.core.http import ranges
 from objstore.core.http.conditional import Conditions, PreconditionResult, range_applies
+from objstore.core.http.headers import environ_key
 from objstore.core.http.ranges import ByteSpan
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import damaged
@@ -32,20 +33,25 @@ from objstore.storage.losses import UNREADABLE
 from objstore.storage.resolve import LiveSet
 from objstore.wire.entries import ENTRIES_BELOW, KEY_HEAD
 from objstore.wire.fragments import OBJECT_RANGE, VERIFIES_SEALS, preferences_in
+from objstore.wire.object_change import REPLICATION
 from objstore.wire.object_read import VERIFIED, compared_etag, ignores_range, not_found_headers, opens_expired
 from objstore.wire.stubs import OUTDATED_PROXY, is_misread
 
+_OF_REPLICATION = environ_key(REPLICATION)
 _KEY_ATTEMPTS = 3
 
 
 class ReadHandler:
-    """The handler of GET and HEAD."""
+    """The handler of GET and HEAD. for_repair: The handler of replication's reads, with its own threads."""
 
-    def __init__(self, context: ObjectContext) -> None:
+    def __init__(self, context: ObjectContext, for_repair: ReadHandler | None = None) -> None:
+        self._for_repair = for_repair
         self._context = context
         self._verification = body_verification(context)
 
     def __call__(self, request: Request) -> Response:
+        if _OF_REPLICATION in request.environ and self._for_repair is not None:
+            return self._for_repair(request)
         _, address = self._context.locate(request)
         primaries = self._context.primaries(address)
         is_of_key = names_whole_key(address)

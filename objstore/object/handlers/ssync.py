@@ -1,8 +1,9 @@
 """The receiving side of SSYNC, which requests the offered objects that this drive lacks, and stores them.
 
-The objects go through the ordinary handlers, so they are verified, synced and committed like any upload. Small ones may
-arrive as records instead (ssync_records.py), and the session may then cover many partitions. It holds the replication
-lock of the first one only. The lock keeps a replica from confirming itself, and such a session confirms nothing.
+The objects go through the ordinary handlers, a few at a time (ssync_overlap.py), so they are verified, synced and
+committed like any upload. Small ones may arrive as records instead (ssync_records.py), and the session may then cover
+many partitions. It holds the replication lock of the first one only. The lock keeps a replica from confirming itself,
+and such a session confirms nothing.
 """
 
 from __future__ import annotations
@@ -29,6 +30,8 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, plain
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.ssync_offers import needed_fragments, needed_parts
+from objstore.object.handlers.ssync_overlap import OverlappingWrites
+from objstore.object.handlers.ssync_pace import ReceivingPace
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.handlers.ssync_requests import DetachableBody, LimitedBody, request_of
 from objstore.runtime.concurrency.stalls import unless_stalled
@@ -93,12 +96,14 @@ class SsyncHandler:
 
     verbs: The handlers of PUT, POST and DELETE.
     receiver: Stores records. Without one, the server does not offer them.
+    pace: None if sessions never pause for clients.
     """
 
     context: ObjectContext
     slots: ReplicationSlots
     verbs: Mapping[str, Handler]
     receiver: RecordReceiver | None = None
+    pace: ReceivingPace | None = None
     _sessions: int = field(default=0, init=False)
 
     def __call__(self, request: Request) -> Response:
@@ -123,7 +128,8 @@ class SsyncHandler:
         A write that has started then completes in the background. It no longer holds up the sender, or occupies one of
         the sessions that all drives of this server share.
         """
-        source = DetachableBody(body)
+        pace = None if session.purpose.is_urgent else self.pace
+        source = DetachableBody(body, pace.of_session(session.device)) if pace else DetachableBody(body)
         pieces = self._run_session(session, source)
 
         def check() -> None:
@@ -249,34 +255,23 @@ class SsyncHandler:
     def _updates(self, session: _Session, body: DetachableBody) -> None:
         _expect(body, ssync.UPDATES_START)
         outcome = _Outcome()
-        while (line := read_line(body)) != ssync.UPDATES_END:
-            if session.is_switch(line):
-                session = session.switched(line)
-                continue
-            for problem in self._update(session, line, body):
-                if problem is None:
-                    outcome.successes += 1
+        with OverlappingWrites(body, lambda problem: self._count(session, outcome, problem)) as writes:
+            while (line := read_line(body)) != ssync.UPDATES_END:
+                if session.is_switch(line):
+                    session = session.switched(line)
+                elif self.receiver is not None and session.has_records and line.startswith(records.RECORDS):
+                    writes.finish()
+                    for problem in _store_frame(self.receiver, session, line, body):
+                        self._count(session, outcome, problem)
                 else:
-                    self._count_failure(session, outcome, problem)
+                    sub = ssync.read_subrequest(line, body)
+                    writes.start(sub, partial(self._store, session, sub))
+            writes.finish()
         if outcome.failures:
             raise _Failed(
                 HTTPStatus.INTERNAL_SERVER_ERROR,
                 f"{outcome.failures} failures, {outcome.successes} successes; first: {outcome.first}",
             )
-
-    def _update(self, session: _Session, line: str, body: DetachableBody) -> list[str | None]:
-        """Stores the frame or the subrequest that begins with this line. Returns the error of each change, or None."""
-        if self.receiver is not None and session.has_records and line.startswith(records.RECORDS):
-            frame = LimitedBody(body, records.number_in(line, records.RECORDS, records.FRAME_BYTES_MAX)).read()
-            try:
-                return self.receiver.store(session.device, session.policy_index, frame)
-            except DeviceUnavailable as error:
-                raise _Failed(HTTPStatus.INSUFFICIENT_STORAGE, str(error)) from None
-        sub = ssync.read_subrequest(line, body)
-        content = LimitedBody(body, sub.length)
-        problem = self._store(session, sub, content)
-        content.discard()
-        return [problem]
 
     def _store(self, session: _Session, sub: Subrequest, content: LimitedBody) -> str | None:
         """Executes one subrequest. Returns the error, or None if it was stored or was not needed."""
@@ -311,13 +306,14 @@ class SsyncHandler:
         )
         return None if is_acceptable else f"{sub.method} {sub.path!r}: {response.status}"
 
-    def _count_failure(self, session: _Session, outcome: _Outcome, problem: str) -> None:
+    def _count(self, session: _Session, outcome: _Outcome, problem: str | None) -> None:
+        if problem is None:
+            outcome.successes += 1
+            return
         settings = self.context.settings
         outcome.failures += 1
         outcome.first = outcome.first or problem
-        self.context.logger.warning(
-            "method=SSYNC device=%s partition=%s: %s", session.device, session.partition, problem
-        )
+        self.context.logger.warning("method=SSYNC device=%s: %s", session.device, problem)
         is_hopeless = outcome.failures > settings.replication_failure_ratio * max(1, outcome.successes)
         if outcome.failures >= settings.replication_failure_threshold and is_hopeless:
             raise _Failed(HTTPStatus.INTERNAL_SERVER_ERROR, f"too many failures; first: {outcome.first}")
@@ -328,6 +324,15 @@ class SsyncHandler:
 
     def _fits(self, session: _Session, hash_hex: str) -> bool:
         return self.context.placement.fits(session.policy_index, session.partition, hash_hex)
+
+
+def _store_frame(receiver: RecordReceiver, session: _Session, line: str, body: DetachableBody) -> list[str | None]:
+    """Stores the frame that begins with this line. Returns the error of each record, or None."""
+    frame = LimitedBody(body, records.number_in(line, records.RECORDS, records.FRAME_BYTES_MAX)).read()
+    try:
+        return receiver.store(session.device, session.policy_index, frame)
+    except DeviceUnavailable as error:
+        raise _Failed(HTTPStatus.INSUFFICIENT_STORAGE, str(error)) from None
 
 
 def _needed_of(offer: str, live: LiveSet) -> WantedParts | None:

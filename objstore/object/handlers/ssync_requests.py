@@ -38,10 +38,12 @@ class DetachableBody:
 
     After detach(), reads raise ClientDisconnected and no longer touch the connection.
 
+    before_read: Is called before each read, and may sleep.
     is_reading: Whether a read is waiting for the connection.
     """
 
-    def __init__(self, source: RequestBody) -> None:
+    def __init__(self, source: RequestBody, before_read: Callable[[], object] = bool) -> None:
+        self._before_read = before_read
         self._source = source
         self._is_detached = False
         self.is_reading = False
@@ -56,6 +58,7 @@ class DetachableBody:
         return self._read(self._source.readinto, buffer)
 
     def _read(self, read: Callable[[A], T], argument: A) -> T:
+        self._before_read()
         if self._is_detached:
             raise ClientDisconnected("the SSYNC session has ended")
         self.is_reading = True
@@ -66,9 +69,10 @@ class DetachableBody:
 
 
 class LimitedBody:
-    """A view of the next `length` bytes of another body."""
+    """A view of the next `length` bytes of another body. on_end: Is called when the last of them has been read."""
 
-    def __init__(self, source: DetachableBody, length: int) -> None:
+    def __init__(self, source: DetachableBody, length: int, on_end: Callable[[], object] = bool) -> None:
+        self._on_end = on_end
         self._source = source
         self.left = length
 
@@ -79,6 +83,8 @@ class LimitedBody:
         if not count:
             raise ClientDisconnected(f"the session ended {self.left} bytes before the end of a body")
         self.left -= count
+        if not self.left:
+            self._on_end()
         return count
 
     def discard(self) -> None:

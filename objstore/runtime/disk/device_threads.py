@@ -128,6 +128,11 @@ class DeviceThreads:
         if drive is not None:
             drive.check()
 
+    def is_in_use(self, device: str) -> bool:
+        """Returns whether any call is running in a thread of the drive, or is waiting for one."""
+        threads = self._of(device)
+        return bool(threads.reads.busy or threads.writes.busy or threads.long.busy)
+
     def release(self, device: str, close: Callable[[], object]) -> None:
         """Closes something that is open on a drive, because closing can block on the disk too.
 
