@@ -166,6 +166,7 @@ class ObjectReconstructor:
     def jobs(self, scope: PassScope) -> Iterator[ReconstructJob]:
         self._scope, self._started_s = scope, self.clock.monotonic()
         self._first_stage, self._second_stage, self._stale = deque(), [], []
+        self._deadline_s = math.inf
         self._findings = PassFindings(self.transfers.schemes)
         self.prepared.begin_pass()
         every = self.rings.reload()
@@ -197,10 +198,15 @@ class ObjectReconstructor:
         if not self._second_stage:
             yield from self._backfill_jobs()
             return
-        jobs, self._second_stage, now_s = self._second_stage, [], self.clock.monotonic()
-        self._deadline_s = now_s + max(REPAIR_BUDGET_S, REPAIR_BUDGET_FACTOR * (now_s - self._started_s))
+        if self._deadline_s == math.inf:
+            now_s = self.clock.monotonic()
+            self._deadline_s = now_s + max(REPAIR_BUDGET_S, REPAIR_BUDGET_FACTOR * (now_s - self._started_s))
+        # The runner keeps the order only within a drive, so it gets one urgency at a time.
+        urgency = min(job.urgency for job in self._second_stage)
+        jobs = [job for job in self._second_stage if job.urgency == urgency]
+        self._second_stage = [job for job in self._second_stage if job.urgency != urgency]
         self.random.shuffle(jobs)
-        yield from sorted(_combined(jobs), key=lambda job: job.urgency)
+        yield from _combined(jobs)
 
     def _backfill_jobs(self) -> Iterator[ObjectBackfillJob]:
         """Reads the sync states again, because they and the rings may have changed during the pass."""
