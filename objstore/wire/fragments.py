@@ -59,6 +59,8 @@ WRITE_ID = "x-object-sysmeta-objstore-write"
 
 NO_COMMIT = "x-backend-no-commit"
 PREPARE_ONLY = (title(NO_COMMIT), "True")
+HAS_MARKER = "x-backend-objstore-commit-marker"
+"""In a replicated record: the sender stores the commit as a record of its own. Digests depend on that form."""
 FORCED = "x-backend-objstore-committed"
 KEEP_ROW = "x-backend-objstore-keep-row"
 PREFERENCES = "x-backend-fragment-preferences"

@@ -27,10 +27,11 @@ from objstore.storage.engine import (
     ETAG,
     Absent,
     Batch,
+    CommitResult,
     StoredObject,
 )
 from objstore.storage.packing import packing
-from objstore.wire.fragments import OBJECT_ETAG, Fragment, is_prepare_only
+from objstore.wire.fragments import HAS_MARKER, OBJECT_ETAG, Fragment, is_prepare_only
 from objstore.wire.replication.records import ReplicatedRecord, parse_frame
 
 IN_FLIGHT_S = 300.0
@@ -42,6 +43,7 @@ class _Change(NamedTuple):
 
     headers: The headers to store.
     typed_at: The timestamp of a POST's content type.
+    has_marker: Whether the sender has a commit marker for the fragment.
     """
 
     method: str
@@ -52,6 +54,7 @@ class _Change(NamedTuple):
     crc: int
     typed_at: Timestamp
     fragment: Fragment | None
+    has_marker: bool
 
     def age_s(self, now: Timestamp) -> float:
         return (now.ticks - self.timestamp.ticks) / TICKS_PER_SECOND
@@ -133,6 +136,7 @@ class RecordReceiver:
         if not headers.get("x-delete-at", "0").isdecimal():
             raise BadRequest("Non-integer X-Delete-At")
         etag, is_committed, fragment = headers.get(ETAG, ""), not is_prepare_only(headers.get), None
+        has_marker = is_committed and HAS_MARKER in headers
         headers = {name: value for name, value in headers.items() if _is_stored(name)}
         if method == "PUT":
             if policy_index in self.context.schemes:
@@ -144,7 +148,7 @@ class RecordReceiver:
                 raise BadRequest("the body does not match its CRC32C")
             if etag:
                 headers[ETAG] = etag.strip('"').lower()
-        return _Change(method, address, timestamp, headers, body, crc, typed_at, fragment)
+        return _Change(method, address, timestamp, headers, body, crc, typed_at, fragment, has_marker)
 
     def _commit(self, device: str, policy_index: int, changes: list[_Change]) -> list[_Result]:
         engine = self.context.engines[policy_index]
@@ -176,10 +180,31 @@ def _put(batch: Batch, change: _Change, stored: StoredObject | Absent) -> _Resul
     if _is_superseded(change, stored) and not _adds_index(change, stored):
         return None
     try:
-        batch.store(change.address, change.body, change.crc, change.timestamp, change.headers, fragment=change.fragment)
+        if not _store_with_marker(batch, change, stored):
+            _store(batch, change, change.fragment)
     except Conflict:
         return None  # The version has been aborted.
     return _Stored(isinstance(stored, Absent) or stored.timestamp <= change.timestamp)
+
+
+def _store_with_marker(batch: Batch, change: _Change, stored: StoredObject | Absent) -> bool:
+    """Prepares and commits a fragment if its sender has that form, and returns whether it has done so.
+
+    A fragment whose name says that it is committed has another fingerprint. The digest of its partition would differ
+    for good from those of the members that a proxy has written, and every later write would cause a survey.
+    """
+    fragment = change.fragment
+    if fragment is None or not change.has_marker or (stored.versions and stored.versions.indexes(change.timestamp)):
+        return False
+    try:
+        _store(batch, change, fragment._replace(is_committed=False))
+    except Conflict:
+        return False  # An abort does not forbid a version that another member has committed.
+    return batch.commit_version(change.address, change.timestamp, is_forced=True) is CommitResult.COMMITTED
+
+
+def _store(batch: Batch, change: _Change, fragment: Fragment | None) -> None:
+    batch.store(change.address, change.body, change.crc, change.timestamp, change.headers, fragment=fragment)
 
 
 def _delete(batch: Batch, change: _Change, stored: StoredObject | Absent) -> _Result:

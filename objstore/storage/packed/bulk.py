@@ -25,6 +25,7 @@ from objstore.storage.packing import DIGEST_BYTES, RecordSize, records_of, witho
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import DamagedObject, ObjectReplica, ScrubResult, replica_of
 from objstore.storage.resolve import DATA, resolve
+from objstore.wire.fragments import HAS_MARKER
 from objstore.wire.replication.records import ReplicatedRecord
 
 NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
@@ -194,7 +195,12 @@ class BulkAccess:
             opened = None if others else parts.open_replica(first)
         except DamagedObject:
             return None
-        return None if opened is None else records_of(opened, partition)
+        if opened is None:
+            return None
+        first_record, *later = records_of(opened, partition)
+        if parts.live.markers:
+            first_record = first_record._replace(headers={**first_record.headers, HAS_MARKER: "True"})
+        return [first_record, *later]
 
     def _remove_records(
         self, partition: str, confirmed: list[ObjectReplica], unsafe_since_ns: int | None

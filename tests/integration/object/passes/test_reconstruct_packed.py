@@ -10,9 +10,10 @@ from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.replication import backfill
 from objstore.replication.fragments import local
 from objstore.runtime.disk import change_tokens
+from objstore.storage.packing import EMPTY_DIGEST
 from objstore.wire.replication.records import parse_frame
 from tests.support.packed import lower_threshold
-from tests.support.reconstruction import CodedDrives
+from tests.support.reconstruction import OLD, CodedDrives
 from tests.support.storage_nodes import StorageNodes
 
 NAME, BODY = "/AUTH_r/c/o", random.Random(1).randbytes(2 << 20)
@@ -67,3 +68,19 @@ def test_the_fragments_of_many_partitions_share_sessions_and_arrive_in_the_order
     assert sum(map(len, frames)) == 60 and all(each == sorted(each) for each in frames)
     for name, body in bodies.items():
         drives.assert_whole(name, body)
+
+
+@pytest.mark.parametrize("has_markers", [False, True])
+def test_a_rebuilt_drive_has_the_digest_of_the_others_in_either_form_of_a_commit(drives, has_markers):
+    drives.put(NAME, b"body", is_committed=not has_markers)
+    for node in range(4):
+        drives.engine(node).commit_version(drives.address(NAME, node), OLD)
+    drives.replace_drive(3)
+    assert drives.run()["rebuilt"] == 1
+    drives.assert_whole(NAME, b"body")
+    digests = (drives.engine(node).packed(f"sd{node}", 0).digests([drives.partition(NAME)]) for node in range(4))
+    assert len({next(each) for each in digests}) == 1
+
+
+def test_an_empty_partition_has_the_digest_that_surveys_expect(drives):
+    assert list(drives.engine(0).packed("sd0", 0).digests([0])) == [EMPTY_DIGEST]
