@@ -27,11 +27,10 @@ from objstore.storage.engine import (
     ETAG,
     Absent,
     Batch,
-    CommitResult,
     StoredObject,
 )
 from objstore.storage.packing import packing
-from objstore.wire.fragments import HAS_MARKER, OBJECT_ETAG, Fragment, is_prepare_only
+from objstore.wire.fragments import HAS_MARKER, OBJECT_ETAG, CommitResult, Fragment, is_prepare_only
 from objstore.wire.replication.records import ReplicatedRecord, parse_frame
 
 IN_FLIGHT_S = 300.0

@@ -12,7 +12,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import partial
 from itertools import chain
 
 from objstore.consistency.joint_quorum import replica_slots_of
@@ -72,8 +71,8 @@ class CatchUpCheck:
             if all(other.digest == local_summaries[each].digest for other in responses[each].values())
         }
         # Equal digests may hide fragments with the wrong index.
-        run = partial(self.transfers.threads.run, local.device)
-        equal = {each for each in sorted(equal) if run(local.has_only, each, indexes[each])}
+        run = self.transfers.threads.run
+        equal = {each for each in sorted(equal) if run(local.device, local.has_only, each, indexes[each])}
         awaited = self._awaited(local, {each: responses[each] for each in local_summaries}, local_summaries)
         surveyed = {
             each: members[each]
