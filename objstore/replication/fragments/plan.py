@@ -8,6 +8,8 @@ members, which the partition's number selects, and the others do it only after t
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence, Set
+from dataclasses import dataclass
+from functools import cached_property
 from typing import NamedTuple
 
 from objstore.consistency.fragment_quorum import FragmentQuorum
@@ -34,7 +36,8 @@ def is_regular(holding: Holding, index: int) -> bool:
     return all(each.is_committed and each.index == index for each in holding.versions.fragments)
 
 
-class ObjectState(NamedTuple):
+@dataclass(frozen=True)
+class ObjectState:
     """What the members that have responded have of one object.
 
     held: The holdings, by drive ID. A member without an entry has not told what it has, as Swift's servers do not.
@@ -44,12 +47,12 @@ class ObjectState(NamedTuple):
     members: Sequence[ReplicaLocation]
     held: Mapping[int, Holding]
 
-    @property
+    @cached_property
     def newest(self) -> Timestamp:
         """The timestamp of the newest committed version or tombstone, or ZERO."""
         return max((each.versions.times.data for each in self.held.values()), default=ZERO)
 
-    @property
+    @cached_property
     def is_deleted(self) -> bool:
         newest = self.newest
         return any(each.versions.deleted == newest for each in self.held.values())
@@ -119,16 +122,17 @@ def repairs(scheme: ErasureScheme, state: ObjectState, own: ReplicaLocation, par
     if state.is_deleted:
         return []  # A tombstone supersedes a version with the same timestamp.
     indexes, found = local.versions.indexes(newest), []
-    may_rebuild = len(state.indexes(newest)) + len(state.members) - len(state.held) >= fragment_read_quorum(scheme)
+    existing = state.indexes(newest)
+    may_rebuild = len(existing) + len(state.members) - len(state.held) >= fragment_read_quorum(scheme)
     for member in state.members:
         index, remote = index_of(member), state.of(member)
         fragment = Fragment(newest, index if index in indexes else indexes[0])
         if state.has_own(member, newest):
-            if remote.versions.committed != newest or _lacks_post(remote, local):
+            if member.id != own.id and (remote.versions.committed != newest or _lacks_post(remote, local)):
                 found.append(Repair(member, fragment, is_own_share, False))
         elif index in indexes:
             found.append(Repair(member, fragment, True, True))
-        elif may_rebuild and index not in state.indexes(newest):
+        elif may_rebuild and index not in existing:
             found.append(Repair(member, fragment, is_own_share, True))
         elif may_rebuild and member.id == own.id and _is_on_its_member(state, index):
             # Digests leave out the index, so the other member of this moving replica sees no reason to copy it.

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import chain
 
 from objstore.consistency.joint_quorum import replica_slots_of
@@ -149,7 +149,7 @@ class CatchUpCheck:
                 # A write in flight may have reached the other members first.
                 now = self.transfers.threads.run(local.device, local.holdings, partition, list(behind))
                 if not all(
-                    has(each._replace(held={**each.held, own.id: now[each.hash_hex]})) for each in behind.values()
+                    has(replace(each, held={**each.held, own.id: now[each.hash_hex]})) for each in behind.values()
                 ):
                     return False
         return not survey.failures

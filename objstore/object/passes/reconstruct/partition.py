@@ -20,7 +20,15 @@ from objstore.object.passes.reconstruct.report import POSTPONED, PartitionHealth
 from objstore.object.passes.reconstruct.transfers import CONFIRMING, FragmentTransfers
 from objstore.object.passes.replicate.handoff import LOCK_TIMEOUT_S
 from objstore.replication.fragments.local import LocalFragments
-from objstore.replication.fragments.plan import ObjectState, index_of, is_accountable, repairs, surplus, tolerance
+from objstore.replication.fragments.plan import (
+    ObjectState,
+    Repair,
+    index_of,
+    is_accountable,
+    repairs,
+    surplus,
+    tolerance,
+)
 from objstore.replication.fragments.push import Delivery, PushOutcome
 from objstore.replication.fragments.survey import NONE_KNOWN, KnownMembers, Survey
 from objstore.replication.objects.ssync_sender import SsyncPartition
@@ -62,6 +70,14 @@ class Assessment:
     missing: int = 0
 
 
+class _Planned(NamedTuple):
+    """An object with its tolerance, and with what this member can bring to the others."""
+
+    state: ObjectState
+    tolerance: int
+    repairs: list[Repair]
+
+
 def tolerance_among(scheme: ErasureScheme, responding: Iterable[ReplicaLocation]) -> int:
     """Returns the tolerance of a partition whose objects are complete on the members that respond."""
     return len({index_of(each) for each in responding}) - scheme.data_fragments
@@ -95,7 +111,7 @@ class MemberPartition:
 
     def assess(self, overlooked: Sequence[str] = ()) -> Assessment:
         """Finds what the members lack. `overlooked` names local suffixes whose cached hashes are invalid."""
-        return self._survey(overlooked, lambda states: None)
+        return self._survey(overlooked, lambda planned: None)
 
     def repair(self, urgency: Urgency, on_batch: Callable[[], None]) -> Assessment:
         """Makes the repairs that are at least this urgent, and returns the state after them."""
@@ -110,16 +126,17 @@ class MemberPartition:
             self.counts[UNDELIVERED] += 1
         return outcome
 
-    def _survey(self, overlooked: Sequence[str], visit: Callable[[Sequence[ObjectState]], None]) -> Assessment:
+    def _survey(self, overlooked: Sequence[str], visit: Callable[[Sequence[_Planned]], None]) -> Assessment:
         survey = self.transfers.survey(self.local, self.number, self.own, self.members)
         survey.compare(overlooked, self.known)
         if survey.is_empty:
             return Assessment(PartitionHealth(self.scheme.parity_fragments), tokens=[])
         found = Assessment(PartitionHealth(tolerance_among(self.scheme, survey.responding)))
         for states in survey.differing():
-            for state in states:
-                self._note(state, found)
-            visit(states)
+            planned = [self._planned(state) for state in states]
+            for each in planned:
+                self._note(each, found)
+            visit(planned)
         for failure in survey.failures.values():
             self._fail(failure.reason)
             self.counts[POSTPONED] += failure.is_postponed
@@ -130,9 +147,12 @@ class MemberPartition:
         tokens = [(each, survey.tokens[each.id]) for each in self.members if each.id in survey.tokens]
         return tokens if len(tokens) == len(self.members) - 1 else None
 
-    def _note(self, state: ObjectState, found: Assessment) -> None:
-        scheme, health, left = self.scheme, found.health, tolerance(self.scheme, state)
-        for repair in repairs(scheme, state, self.own, self.number):
+    def _planned(self, state: ObjectState) -> _Planned:
+        return _Planned(state, tolerance(self.scheme, state), repairs(self.scheme, state, self.own, self.number))
+
+    def _note(self, planned: _Planned, found: Assessment) -> None:
+        scheme, health, (state, left, possible) = self.scheme, found.health, planned
+        for repair in possible:
             found.needs[Urgency(left, not repair.is_own_share)] += repair.lacks_fragment
         found.missing += max(0, scheme.parity_fragments - left)
         found.has_prepared |= bool(state.of(self.own).versions.prepared)
@@ -144,13 +164,10 @@ class MemberPartition:
                 health.by_missing[scheme.parity_fragments - left] += 1
                 health.lost += left < 0 and len(state.held) == len(self.members)
 
-    def _deliveries(
-        self, states: Sequence[ObjectState], urgency: Urgency
-    ) -> Iterator[tuple[ReplicaLocation, Delivery]]:
+    def _deliveries(self, planned: Sequence[_Planned], urgency: Urgency) -> Iterator[tuple[ReplicaLocation, Delivery]]:
         order = self.random.sample(self.members, len(self.members))
-        for state in states:
-            left = tolerance(self.scheme, state)
-            for target, fragment, is_own_share, _ in repairs(self.scheme, state, self.own, self.number):
+        for state, left, possible in planned:
+            for target, fragment, is_own_share, _ in possible:
                 if Urgency(left, not is_own_share) <= urgency:
                     holders = {each.id for each in state.holders(state.newest)} - {self.own.id, target.id}
                     sources = [each for each in order if each.id in holders]
@@ -197,8 +214,9 @@ def repair_together(
     first, found = partitions[0], {}
     pending, failures = _PendingRepairs(first, on_batch, has_time), first.counts[FAILURES]
 
-    def visit(partition: MemberPartition, states: Sequence[ObjectState]) -> None:
-        pending.add(partition._deliveries(states, urgency))
+    def visit(partition: MemberPartition, planned: Sequence[_Planned]) -> None:
+        pending.add(partition._deliveries(planned, urgency))
+        states = [each.state for each in planned]
         may_remove = urgency.tolerance >= partition.scheme.parity_fragments
         if may_remove and any(surplus(each, partition.own) for each in states):
             pending.deliver()
