@@ -324,6 +324,9 @@ class ObjectReconstructor:
                 self._queue_survey(job, number, digests.known)
         for urgency, numbers in later.items():
             self._second_stage += _takeover_jobs(job.device, job.policy_index, numbers, urgency)
+        while equal and isinstance(job, TakeoverJob):
+            # Another member has just repaired it. An inspection would delay the backfill, so the next pass makes it.
+            self._conclude(job, equal.pop(), None)
         while equal:
             wanted = [(each.partition.number, index_of(each.partition.own)) for each in equal]
             inspected = transfers.threads.run(job.device, self._inspector.inspect_leading, local, wanted)
