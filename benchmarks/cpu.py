@@ -24,6 +24,15 @@ def cpu_with_children_s(pid: int) -> float:
     return sum(_times_s(pid))
 
 
+def tree_cpu_s(pid: int) -> float:
+    """Returns the CPU time of a process and of all its descendants, in steps of 10 ms. It is 0 after their exit."""
+    try:
+        children = [each for path in Path(f"/proc/{pid}/task").glob("*/children") for each in path.read_text().split()]
+        return cpu_with_children_s(pid) + sum(tree_cpu_s(int(each)) for each in children)
+    except OSError:
+        return 0.0
+
+
 def children_s(pid: int) -> float:
     """Returns the CPU time of the children of a process that have exited, in steps of 10 ms."""
     return sum(_times_s(pid)[2:])
