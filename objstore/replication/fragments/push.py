@@ -248,12 +248,13 @@ class FragmentPush:
     ) -> list[str]:
         sent, frame = [], bytearray()
         for hash_hex, some in found.items():
-            if (encoded := encode_wanted(some, wanted[hash_hex])) is not None:
-                sent.append(hash_hex)
-                frame += encoded
-            if len(frame) >= FRAME_BYTES:
+            if (encoded := encode_wanted(some, wanted[hash_hex])) is None:
+                continue
+            if len(frame) >= FRAME_BYTES or len(frame) + len(encoded) > records.FRAME_BYTES_MAX:
                 send_frame(session, bytes(frame), self.drive)
                 frame.clear()
+            sent.append(hash_hex)
+            frame += encoded
         send_frame(session, bytes(frame), self.drive)
         return sent
 

@@ -39,8 +39,11 @@ from objstore.wire.request import of_policy
 BUSY = HTTPStatus.TOO_MANY_REQUESTS
 """The status of the failure that stands for :BUSY:."""
 FRAME_RECORDS = 256
-FRAME_BYTES = 1 << 20
-"""A frame ends at either limit. The peer commits it as one batch, for which its clients' writes may have to wait."""
+FRAME_BYTES = 5 << 19
+"""A frame ends at either limit. The peer commits it as one batch, for which its clients' writes may have to wait.
+
+The largest packed object still fits between this size and records.FRAME_BYTES_MAX.
+"""
 
 Offers = Mapping[str, Sequence[ObjectReplica]]
 """The objects to offer, by partition."""
