@@ -91,7 +91,6 @@ class PushOutcome:
     problems: Why single objects could not be sent.
     failure: Why the push as a whole has ended early.
     rebuilt: The hashes in `sent` whose fragment existed nowhere.
-    copied: Those whose fragment this drive has.
     """
 
     present: set[str] = field(default_factory=set)
@@ -100,7 +99,6 @@ class PushOutcome:
     problems: list[str] = field(default_factory=list)
     failure: NodeFailure | None = None
     rebuilt: set[str] = field(default_factory=set)
-    copied: set[str] = field(default_factory=set)
 
 
 class _BrokenObject(Exception):
@@ -174,7 +172,6 @@ class FragmentPush:
         for each in (waiting[hash_hex] for hash_hex in sent if wanted[hash_hex].data):
             if each.fragment is not None and each.fragment.index == self._place(each)[1]:
                 outcome.counts[COPIED] += 1
-                outcome.copied.add(each.hash_hex)
             elif each.fragment is not None:
                 outcome.counts[REBUILT] += 1
                 outcome.rebuilt.add(each.hash_hex)

@@ -61,6 +61,7 @@ class Assessment:
     has_prepared: Whether this drive has prepared a version that some member lacks.
     tokens: If all members are equal, each other member with its change token.
     missing: The number of fragments that exist on no member that has responded.
+    repair_count: The number of repairs that this member can make, including those without a fragment.
     """
 
     health: PartitionHealth
@@ -68,6 +69,7 @@ class Assessment:
     has_prepared: bool = False
     tokens: list[tuple[ReplicaLocation, bytes]] | None = None
     missing: int = 0
+    repair_count: int = 0
 
 
 class _Planned(NamedTuple):
@@ -153,7 +155,9 @@ class MemberPartition:
     def _note(self, planned: _Planned, found: Assessment) -> None:
         scheme, health, (state, left, possible) = self.scheme, found.health, planned
         for repair in possible:
-            found.needs[Urgency(left, not repair.is_own_share)] += repair.lacks_fragment
+            rank = left if repair.lacks_fragment else min(left, self._known_tolerance())
+            found.needs[Urgency(rank, not repair.is_own_share)] += repair.lacks_fragment
+        found.repair_count += len(possible)
         found.missing += max(0, scheme.parity_fragments - left)
         found.has_prepared |= bool(state.of(self.own).versions.prepared)
         if surplus(state, self.own):
@@ -164,11 +168,21 @@ class MemberPartition:
                 health.by_missing[scheme.parity_fragments - left] += 1
                 health.lost += left < 0 and len(state.held) == len(self.members)
 
+    def _known_tolerance(self) -> int:
+        """Returns the urgency of what a stale member lacks besides fragments, such as tombstones.
+
+        If they came after its fragments, the other members would take the whole partition over first (shares.py).
+        """
+        if not any(self.known):
+            return self.scheme.parity_fragments
+        equal = (each for each in self.members if each.id == self.own.id or each.id in self.known.equal)
+        return tolerance_among(self.scheme, equal)
+
     def _deliveries(self, planned: Sequence[_Planned], urgency: Urgency) -> Iterator[tuple[ReplicaLocation, Delivery]]:
         order = self.random.sample(self.members, len(self.members))
         for state, left, possible in planned:
-            for target, fragment, is_own_share, _ in possible:
-                if Urgency(left, not is_own_share) <= urgency:
+            for target, fragment, is_own_share, lacks_fragment in possible:
+                if Urgency(left, not is_own_share) <= urgency or (is_own_share and not lacks_fragment):
                     holders = {each.id for each in state.holders(state.newest)} - {self.own.id, target.id}
                     sources = [each for each in order if each.id in holders]
                     if target.id != self.own.id and state.of(target).versions.indexes(state.newest):
@@ -232,9 +246,7 @@ def repair_together(
         before = found.pop(number := partition.number)
         if number not in pending.touched:
             found[number] = before
-        elif (
-            is_clean and 0 < before.needs.total() == pending.sent[number] and before.missing == pending.rebuilt[number]
-        ):
+        elif is_clean and 0 < before.repair_count == pending.sent[number] and before.missing == pending.rebuilt[number]:
             found[number] = Assessment(PartitionHealth(first.scheme.parity_fragments), has_prepared=before.has_prepared)
         elif number not in pending.skipped:
             found[number] = replace(partition, known=NONE_KNOWN).assess()
@@ -245,7 +257,7 @@ class _PendingRepairs:
     """The deliveries that surveys have collected.
 
     touched, skipped: The partitions that have had any, and those for which some have come too late.
-    sent, rebuilt: The number of fragments that were sent, and of those that were rebuilt, by partition.
+    sent, rebuilt: The number of objects that were sent, and of the rebuilt fragments among them, by partition.
     """
 
     def __init__(self, sender: MemberPartition, on_batch: Callable[[], None], has_time: Callable[[], bool]) -> None:
@@ -276,7 +288,7 @@ class _PendingRepairs:
                     self.skipped.update(placed[each] for each in hashes)
                 else:
                     outcome = self._sender.deliver(target, [deliveries[each] for each in hashes])
-                    self.sent.update(placed[each] for each in outcome.rebuilt | outcome.copied)
+                    self.sent.update(placed[each] for each in outcome.sent)
                     self.rebuilt.update(placed[each] for each in outcome.rebuilt)
                     self._on_batch()
 

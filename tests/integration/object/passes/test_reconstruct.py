@@ -230,6 +230,21 @@ def test_a_drive_is_rebuilt_and_becomes_in_sync_without_a_request_for_a_single_p
     assert not asked(drives, None) and not asked(drives, "") and not asked(drives, fragments.INVENTORY)
 
 
+def test_the_tombstones_of_a_replaced_drive_are_sent_with_its_fragments_and_not_after_the_takeovers(drives):
+    for number, name in enumerate(NAMES):
+        drives.put(name, SMALL)
+        for node in drives.primaries(name) if number % 2 else ():
+            drives.engine(node).delete(drives.address(name, node), NEW)
+    drives.replace_drive(0)
+    for reconstructor in drives.reconstructors[1:]:
+        jobs = list(reconstructor.jobs(EVERYTHING))
+        while jobs and not any(hasattr(job, "urgency") and job.urgency.is_takeover for job in jobs):
+            for job in jobs:
+                reconstructor.run(job)
+            jobs = list(reconstructor.further_jobs())
+    assert not drives.run(0)["without_vote"] and not asked(drives, None) and not asked(drives, "")
+
+
 def test_equal_digests_leave_a_drive_stale_that_has_a_fragment_with_the_wrong_index(drives):
     stale = drives.primaries(NAME)[0]
     drives.put(NAME, SMALL, (1, 2, 3))
