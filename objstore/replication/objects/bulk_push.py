@@ -63,6 +63,7 @@ class BulkPush:
 
     source: The source of any partition of the drive.
     sleep: A green sleep function.
+    files_max, file_bytes_max: The limits up to which a partition's files are pushed too. rsync is better for more.
     """
 
     sender: SsyncSender
@@ -71,6 +72,8 @@ class BulkPush:
     packed: PackedObjects
     clock: Clock
     sleep: Callable[[float], object]
+    files_max: int = SMALL_OBJECTS
+    file_bytes_max: int = SMALL_BYTES
 
     def partitions(self, partitions: Sequence[int], is_overdue: Callable[[], bool] = bool) -> PushResult:
         """Pushes what the peer lacks of these partitions, except for files that are many or large.
@@ -153,11 +156,11 @@ class BulkPush:
         # An object may change its form during the inventory, so the files are looked for both before and after it.
         before, replicas = packed.file_suffixes(partition), packed.inventory(partition)
         suffixes = before | packed.file_suffixes(partition)
-        if not suffixes or len(suffixes) > SMALL_OBJECTS:
+        if not suffixes or len(suffixes) > self.files_max:
             return _Inventory(replicas, not suffixes)
         stored = source.engine.partition(source.device, source.subject.policy_index, partition)
         seen = {each.hash_hex for each in replicas}
         files = [each for suffix in sorted(suffixes) for each in stored.inventory(suffix) if each.hash_hex not in seen]
-        if len(files) > SMALL_OBJECTS or (size_bytes := stored.body_bytes(files)) > SMALL_BYTES:
+        if len(files) > self.files_max or (size_bytes := stored.body_bytes(files)) > self.file_bytes_max:
             return _Inventory(replicas, False)
         return _Inventory(replicas + files, True, size_bytes)

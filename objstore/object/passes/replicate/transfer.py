@@ -197,7 +197,8 @@ class ObjectTransfers:
         return self._push(node, device, subject, sorted({replica.hash_hex[-3:] for replica in files}), counts)
 
     def _bulk(self, node: ReplicaLocation, device: str, subject: SsyncPartition, packed: PackedObjects) -> BulkPush:
-        return BulkPush(self.in_band, node, self._source(device, subject), packed, self.clock, self.sleep)
+        source, small = self._source(device, subject), self.small
+        return BulkPush(self.in_band, node, source, packed, self.clock, self.sleep, small.objects, small.bytes)
 
     def _packed(self, device: str, subject: SsyncPartition) -> PackedObjects | None:
         return self.engines[subject.policy_index].packed(device, subject.policy_index)

@@ -421,13 +421,12 @@ def test_a_backfill_brings_everything_and_confirms_every_partition(nodes, copies
     assert len(nodes.asked("object", "SSYNC")) == 1 and None not in kinds(nodes)
 
 
-@pytest.mark.parametrize(("limit", "is_complete"), [(None, True), ("SMALL_OBJECTS", False), ("SMALL_BYTES", False)])
-def test_a_bulk_push_completes_a_partition_only_with_its_files(copies, monkeypatch, limit, is_complete):
+@pytest.mark.parametrize(("limits", "is_complete"), [({}, True), ({"objects": 0}, False), ({"bytes": 0}, False)])
+def test_a_bulk_push_completes_a_partition_only_with_its_files(copies, limits, is_complete):
     source, target, _ = copies.primaries(NAME)
     copies.put(source, NAME, LARGE)
-    if limit:
-        monkeypatch.setattr(bulk_push, limit, 0)
     replicator, partition = copies.replicator(source), int(copies.partition(NAME))
+    replicator.deliverer.small = SmallTransferLimits(**limits)
     node = next(each for each in replicator.rings.seen[0].primaries(partition) if each.id == target)
     pushed = replicator.deliverer.push_packed(node, f"sd{source}", 0, [partition])
     assert (pushed.complete == {partition}) == bool(copies.live(target, NAME)) == is_complete
