@@ -10,7 +10,7 @@ import logging
 import random
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
 
@@ -20,9 +20,17 @@ from objstore.object.passes.reconstruct.report import POSTPONED, PartitionHealth
 from objstore.object.passes.reconstruct.transfers import CONFIRMING, FragmentTransfers
 from objstore.object.passes.replicate.handoff import LOCK_TIMEOUT_S
 from objstore.replication.fragments.local import LocalFragments
-from objstore.replication.fragments.plan import ObjectState, index_of, is_accountable, repairs, surplus, tolerance
+from objstore.replication.fragments.plan import (
+    ObjectState,
+    Repair,
+    index_of,
+    is_accountable,
+    repairs,
+    surplus,
+    tolerance,
+)
 from objstore.replication.fragments.push import Delivery, PushOutcome
-from objstore.replication.fragments.survey import Survey
+from objstore.replication.fragments.survey import NONE_KNOWN, KnownMembers, Survey
 from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
@@ -53,6 +61,7 @@ class Assessment:
     has_prepared: Whether this drive has prepared a version that some member lacks.
     tokens: If all members are equal, each other member with its change token.
     missing: The number of fragments that exist on no member that has responded.
+    repair_count: The number of repairs that this member can make, including those without a fragment.
     """
 
     health: PartitionHealth
@@ -60,6 +69,15 @@ class Assessment:
     has_prepared: bool = False
     tokens: list[tuple[ReplicaLocation, bytes]] | None = None
     missing: int = 0
+    repair_count: int = 0
+
+
+class _Planned(NamedTuple):
+    """An object with its tolerance, and with what this member can bring to the others."""
+
+    state: ObjectState
+    tolerance: int
+    repairs: list[Repair]
 
 
 def tolerance_among(scheme: ErasureScheme, responding: Iterable[ReplicaLocation]) -> int:
@@ -72,6 +90,7 @@ class MemberPartition:
     """One partition on a drive that is its member. The methods raise DomainError or OSError for that drive.
 
     counts: The job's counters, which the methods update.
+    known: What digests have just shown about the other members.
     """
 
     transfers: FragmentTransfers
@@ -82,6 +101,7 @@ class MemberPartition:
     clock: Clock
     random: random.Random
     counts: Counter[str]
+    known: KnownMembers = NONE_KNOWN
 
     @property
     def scheme(self) -> ErasureScheme:
@@ -93,7 +113,7 @@ class MemberPartition:
 
     def assess(self, overlooked: Sequence[str] = ()) -> Assessment:
         """Finds what the members lack. `overlooked` names local suffixes whose cached hashes are invalid."""
-        return self._survey(overlooked, lambda states: None)
+        return self._survey(overlooked, lambda planned: None)
 
     def repair(self, urgency: Urgency, on_batch: Callable[[], None]) -> Assessment:
         """Makes the repairs that are at least this urgent, and returns the state after them."""
@@ -108,16 +128,17 @@ class MemberPartition:
             self.counts[UNDELIVERED] += 1
         return outcome
 
-    def _survey(self, overlooked: Sequence[str], visit: Callable[[Sequence[ObjectState]], None]) -> Assessment:
+    def _survey(self, overlooked: Sequence[str], visit: Callable[[Sequence[_Planned]], None]) -> Assessment:
         survey = self.transfers.survey(self.local, self.number, self.own, self.members)
-        survey.compare(overlooked)
+        survey.compare(overlooked, self.known)
         if survey.is_empty:
             return Assessment(PartitionHealth(self.scheme.parity_fragments), tokens=[])
         found = Assessment(PartitionHealth(tolerance_among(self.scheme, survey.responding)))
         for states in survey.differing():
-            for state in states:
-                self._note(state, found)
-            visit(states)
+            planned = [self._planned(state) for state in states]
+            for each in planned:
+                self._note(each, found)
+            visit(planned)
         for failure in survey.failures.values():
             self._fail(failure.reason)
             self.counts[POSTPONED] += failure.is_postponed
@@ -128,10 +149,15 @@ class MemberPartition:
         tokens = [(each, survey.tokens[each.id]) for each in self.members if each.id in survey.tokens]
         return tokens if len(tokens) == len(self.members) - 1 else None
 
-    def _note(self, state: ObjectState, found: Assessment) -> None:
-        scheme, health, left = self.scheme, found.health, tolerance(self.scheme, state)
-        for repair in repairs(scheme, state, self.own, self.number):
-            found.needs[Urgency(left, not repair.is_own_share)] += repair.lacks_fragment
+    def _planned(self, state: ObjectState) -> _Planned:
+        return _Planned(state, tolerance(self.scheme, state), repairs(self.scheme, state, self.own, self.number))
+
+    def _note(self, planned: _Planned, found: Assessment) -> None:
+        scheme, health, (state, left, possible) = self.scheme, found.health, planned
+        for repair in possible:
+            rank = left if repair.lacks_fragment else min(left, self._known_tolerance())
+            found.needs[Urgency(rank, not repair.is_own_share)] += repair.lacks_fragment
+        found.repair_count += len(possible)
         found.missing += max(0, scheme.parity_fragments - left)
         found.has_prepared |= bool(state.of(self.own).versions.prepared)
         if surplus(state, self.own):
@@ -142,14 +168,21 @@ class MemberPartition:
                 health.by_missing[scheme.parity_fragments - left] += 1
                 health.lost += left < 0 and len(state.held) == len(self.members)
 
-    def _deliveries(
-        self, states: Sequence[ObjectState], urgency: Urgency
-    ) -> Iterator[tuple[ReplicaLocation, Delivery]]:
+    def _known_tolerance(self) -> int:
+        """Returns the urgency of what a stale member lacks besides fragments, such as tombstones.
+
+        If they came after its fragments, the other members would take the whole partition over first (shares.py).
+        """
+        if not any(self.known):
+            return self.scheme.parity_fragments
+        equal = (each for each in self.members if each.id == self.own.id or each.id in self.known.equal)
+        return tolerance_among(self.scheme, equal)
+
+    def _deliveries(self, planned: Sequence[_Planned], urgency: Urgency) -> Iterator[tuple[ReplicaLocation, Delivery]]:
         order = self.random.sample(self.members, len(self.members))
-        for state in states:
-            left = tolerance(self.scheme, state)
-            for target, fragment, is_own_share, _ in repairs(self.scheme, state, self.own, self.number):
-                if Urgency(left, not is_own_share) <= urgency:
+        for state, left, possible in planned:
+            for target, fragment, is_own_share, lacks_fragment in possible:
+                if Urgency(left, not is_own_share) <= urgency or (is_own_share and not lacks_fragment):
                     holders = {each.id for each in state.holders(state.newest)} - {self.own.id, target.id}
                     sources = [each for each in order if each.id in holders]
                     if target.id != self.own.id and state.of(target).versions.indexes(state.newest):
@@ -195,8 +228,9 @@ def repair_together(
     first, found = partitions[0], {}
     pending, failures = _PendingRepairs(first, on_batch, has_time), first.counts[FAILURES]
 
-    def visit(partition: MemberPartition, states: Sequence[ObjectState]) -> None:
-        pending.add(partition._deliveries(states, urgency))
+    def visit(partition: MemberPartition, planned: Sequence[_Planned]) -> None:
+        pending.add(partition._deliveries(planned, urgency))
+        states = [each.state for each in planned]
         may_remove = urgency.tolerance >= partition.scheme.parity_fragments
         if may_remove and any(surplus(each, partition.own) for each in states):
             pending.deliver()
@@ -212,10 +246,10 @@ def repair_together(
         before = found.pop(number := partition.number)
         if number not in pending.touched:
             found[number] = before
-        elif 0 < before.missing == pending.rebuilt[number] == before.needs.total() and is_clean:
+        elif is_clean and 0 < before.repair_count == pending.sent[number] and before.missing == pending.rebuilt[number]:
             found[number] = Assessment(PartitionHealth(first.scheme.parity_fragments), has_prepared=before.has_prepared)
         elif number not in pending.skipped:
-            found[number] = partition.assess()
+            found[number] = replace(partition, known=NONE_KNOWN).assess()
     return found
 
 
@@ -223,7 +257,7 @@ class _PendingRepairs:
     """The deliveries that surveys have collected.
 
     touched, skipped: The partitions that have had any, and those for which some have come too late.
-    rebuilt: The number of rebuilt fragments, by partition.
+    sent, rebuilt: The number of objects that were sent, and of the rebuilt fragments among them, by partition.
     """
 
     def __init__(self, sender: MemberPartition, on_batch: Callable[[], None], has_time: Callable[[], bool]) -> None:
@@ -233,6 +267,7 @@ class _PendingRepairs:
         self._by_target: dict[int, tuple[ReplicaLocation, dict[str, Delivery]]] = {}
         self.touched: set[int] = set()
         self.skipped: set[int] = set()
+        self.sent: Counter[int] = Counter()
         self.rebuilt: Counter[int] = Counter()
 
     def add(self, deliveries: Iterable[tuple[ReplicaLocation, Delivery]]) -> None:
@@ -253,6 +288,7 @@ class _PendingRepairs:
                     self.skipped.update(placed[each] for each in hashes)
                 else:
                     outcome = self._sender.deliver(target, [deliveries[each] for each in hashes])
+                    self.sent.update(placed[each] for each in outcome.sent)
                     self.rebuilt.update(placed[each] for each in outcome.rebuilt)
                     self._on_batch()
 
