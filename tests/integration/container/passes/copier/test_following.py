@@ -32,6 +32,7 @@ from tests.support.copier import ACCOUNT, CopierWorld
 from tests.support.database_replicas import Replicas
 from tests.support.lifecycle import expire, rule, tag
 from tests.support.sharding import Sharding
+from tests.support.storage_nodes import forget_settings
 
 WEEK_S = 7 * 86400
 
@@ -188,6 +189,7 @@ def test_restored_databases_that_assign_the_same_rowids_again_are_noticed(world,
     world.copy()
     for number, path in enumerate(database_files(world)):
         shutil.move(shutil.copy(tmp_path / str(number), f"{path}.new"), path)
+        forget_settings(path.parents[4], "containers")  # A backup of the whole drive has older copies too.
     later = [f"later-{number}" for number in range(later_count)]
     world.write(*later)
     assert world.copy() == objects(*later)
