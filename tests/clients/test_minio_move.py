@@ -345,6 +345,19 @@ def test_a_move_does_not_begin_without_all_drives_space_secrets_or_consent(volum
         assert items(volume) == ["other"] and not minios_files(volume)
 
 
+def test_a_move_names_the_command_that_accepts_an_empty_folder_as_a_drive(small, volume, container):
+    interrupted(container, volume, "between drives", "move")
+    until(lambda: not lock.is_held(ClusterDirectory.named(volume.drives[0]).run), "the end of the cluster")
+    shutil.rmtree(volume.drives[2])
+    volume.drives[2].mkdir()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(drive_secrets, "_WAIT_S", 0.0)
+        command = run_to_refusal(container, volume, "move-partial")[1].partition("first run: objstore ")[2]
+    assert objstore(*command.splitlines()[0].split(), "--yes", environ=container.environ)[0] == 0
+    with container.running("server", volume.source, **ROOT, **{VARIABLE: "move-partial"}):
+        assert histories(container.client("root", KEY), buckets=small[1]) == small[1] and not minios_files(volume)
+
+
 def test_what_only_the_cluster_refuses_is_found_before_the_first_removal(volume, container):
     with volume.served() as minio:
         ok(minio.put("/other/class", b"body", {"x-amz-storage-class": "REDUCED_REDUNDANCY"}))

@@ -11,6 +11,8 @@ from objstore.core.sizes import describe_size
 
 _KEY_BYTES = 256 << 10
 """A key takes about as long as this many bytes of a large body."""
+_MEASURED_S, _MEASURED_SHARE = 30.0, 0.1
+"""There is no estimate before this time or this share of the work, because the start is slower than the rest."""
 
 
 class OverallProgress:
@@ -42,7 +44,9 @@ class OverallProgress:
         """Returns the fields of a JSON event, and the same as one line."""
         keys_left, bytes_left = (sum(each[at] for each in self._left.values()) for at in (0, 1))
         keys, size_bytes, work_left = self._keys - keys_left, self._bytes - bytes_left, _work(keys_left, bytes_left)
-        left_s = round((self._now() - self._began_s) * work_left / self._work) if self._work else None
+        elapsed_s = self._now() - self._began_s
+        is_measured = self._work and (elapsed_s >= _MEASURED_S or self._work >= work_left * _MEASURED_SHARE)
+        left_s = round(elapsed_s * work_left / self._work) if is_measured else None
         percent = 100 * _work(keys, size_bytes) // max(_work(self._keys, self._bytes), 1)
         text = f"{self._verb}: {percent} %, {keys} of {self._keys} keys, "
         text += f"{describe_size(size_bytes)} of {describe_size(self._bytes)}"

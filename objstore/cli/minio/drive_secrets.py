@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from pathlib import Path
 
@@ -21,15 +22,17 @@ _WAIT_S, _POLL_S = 60.0, 0.5
 
 def require_secrets_on_drives(directory: ClusterDirectory) -> None:
     """Waits until each drive has a current copy of DIR/etc that the next start can open. Raises CommandError."""
-    deadline_s, drives = time.monotonic() + _WAIT_S, list(links(directory).values())
+    deadline_s, drives = time.monotonic() + _WAIT_S, links(directory)
     if not drives:
         raise CommandError(f"{directory.root}: the cluster does not have these drives; choose another --dir")
-    for data in drives:
+    for link, data in drives.items():
         while problem := _problem(directory, data):
             if time.monotonic() > deadline_s:
+                command = f"objstore drive replace {link.parent.name} {link.name} --cluster {directory.root}"
                 raise CommandError(
                     f"{data}: the drive could not restore the cluster's secrets, because {problem}; make sure that "
                     "it is mounted, writable and not full",
+                    *([] if os.path.isdir(data) else [f"if an empty folder has replaced it, first run: {command}"]),
                     code=FAILED,
                 )
             time.sleep(_POLL_S)

@@ -16,11 +16,13 @@ from tests.support.ports import PortBlock
 
 
 def test_the_time_left_covers_all_buckets_and_ignores_what_an_earlier_run_has_copied():
-    times = iter([0.0, 100.0, 100.0])
+    times = iter([0.0, 2.0, 3.0, 100.0, 100.0])
     overall = OverallProgress("moving", {"a": (400, 400 << 20), "b": (600, 600 << 20)}, lambda: next(times))
     progress = TransferProgress(files=200, size_bytes=200 << 20)
     overall.update("a", progress)
     assert overall.report()[1] == "moving: 20 %, 200 of 1000 keys, 200 MiB of 1000 MiB"
+    progress.files_done = 1
+    assert overall.report()[0]["seconds_left"] is None  # The first keys are slower than the rest.
     progress.files_done, progress.done_bytes = 200, 200 << 20
     overall.update("a", progress)
     assert overall.report()[1] == "moving: 40 %, 400 of 1000 keys, 400 MiB of 1000 MiB, about 5 min left"

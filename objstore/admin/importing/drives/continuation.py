@@ -22,7 +22,7 @@ from objstore.admin.importing.stored_keys import StoredKeys
 from objstore.copying.version import ListedObject
 from objstore.core.timestamp import TICKS_PER_SECOND
 
-_BY_HAND = "copy it from MinIO with a client if you still want it"
+_BY_HAND = "if you still want it, let MinIO serve its kept files, and copy it with a client"
 _CHANGED = f"a client has written or deleted it since the import; {_BY_HAND}"
 _FORGOTTEN = f"the import is older than reclaim_age, so a client may have deleted it without a trace; {_BY_HAND}"
 _NOT_NEWEST = f"newer versions of the key are here, and versions can only be appended; {_BY_HAND}"
