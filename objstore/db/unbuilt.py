@@ -4,7 +4,7 @@ With stored_format = 6, a client's creation of a container is one record. The co
 records into a blank (db/blanks.py), and changed by appending more. Its file is built when anything else needs it, or
 with many others in the background. See doc/decisions/0087-row-journal.md.
 
-- The journal's lock orders a creation, a logged change and the arrival of a file. No one holds it during a sync.
+- The journal's lock orders a creation, a logged change and the arrival of a file.
 - A file takes precedence. It is durable before the creation's record is removed, so whoever looks at the journal first
   and at the directory second cannot miss a database.
 - The second copy of the settings (db/second_copy.py) shows that a database has existed, even if the journal is lost.
@@ -215,5 +215,5 @@ def elsewhere(location: Location) -> Location | None:
 
 def _parents(location: Location) -> Iterator[str]:
     path = location.directory
-    while path != location.device_path:
+    for _ in ("suffix", "partition", "datadir", "drive"):
         yield (path := os.path.dirname(path))
