@@ -21,13 +21,13 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO
 
 from benchmarks import load
-from benchmarks.cpu import children_s, cpu_s
+from benchmarks.cpu import cpu_s, tree_cpu_s
 from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.core.imported_ids import GIVEN_ID
 from tests.s3.client import Client
@@ -136,7 +136,7 @@ def _taken_over(
             time.sleep(_POLL_S)
         assert f"Total: {count} copied" in container.output, container.output[-2000:]
         peak_kib = int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0])
-        usage = Usage(time.monotonic() - began_s, _tree_cpu_s(process.pid), cpu_s(process.pid), peak_kib)
+        usage = Usage(time.monotonic() - began_s, tree_cpu_s(process.pid), cpu_s(process.pid), peak_kib)
         yield container, process.pid, usage
 
 
@@ -180,20 +180,11 @@ def _puts(
             if len(body) < load.MIB
             else load.Large(address, "PUT", paths, (), len(body), _CONNECTIONS, 900.0, body, lines)
         )
-        before_s, outcome = _tree_cpu_s(pid), load.run(requests)
+        before_s, outcome = tree_cpu_s(pid), load.run(requests)
         assert outcome.count == len(paths)
         if numbers.start < count:
-            used_s, elapsed_s = used_s + _tree_cpu_s(pid) - before_s, elapsed_s + outcome.elapsed_s
+            used_s, elapsed_s = used_s + tree_cpu_s(pid) - before_s, elapsed_s + outcome.elapsed_s
     return used_s, elapsed_s
-
-
-def _tree_cpu_s(pid: int) -> float:
-    """Returns the CPU time of a process and of all its descendants, including those that have ended."""
-    with suppress(OSError):
-        lists = Path(f"/proc/{pid}/task").glob("*/children")
-        children = [int(child) for each in lists for child in each.read_text().split()]
-        return cpu_s(pid) + children_s(pid) + sum(map(_tree_cpu_s, children))
-    return 0.0
 
 
 if __name__ == "__main__":
