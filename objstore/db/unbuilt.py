@@ -5,8 +5,8 @@ records into a blank (db/blanks.py), and changed by appending more. Its file is 
 with many others in the background. See doc/decisions/0087-row-journal.md.
 
 - The journal's lock orders a creation, a logged change and the arrival of a file.
-- A file takes precedence. It is durable before the creation's record is removed, so whoever looks at the journal first
-  and at the directory second cannot miss a database.
+- A file takes precedence. It is durable before the creation's record is removed, so a reader that checks the journal
+  first and the directory second cannot miss a database.
 - The second copy of the settings (db/second_copy.py) shows that a database has existed, even if the journal is lost.
 
 The functions block, and raise OSError, sqlite3.Error or LockTimeout.

@@ -92,7 +92,7 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
 
 
 def _complete_view(client: CoordinatorClient) -> ClusterView | None:
-    """Polls the coordinator until it has heard of every node. Returns None if it fails, or if that takes too long."""
+    """Polls the coordinator until its view has every node. Returns None if it fails, or if that takes too long."""
     deadline_s = time.monotonic() + FIRST_ROUND_S
     with suppress(DomainError):
         while not _is_complete(facts := client.facts(FETCH_TIMEOUT_S)):
