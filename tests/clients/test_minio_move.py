@@ -1,5 +1,6 @@
 """OBJSTORE_IMPORT_MINIO=move, on drives that a real MinIO has written."""
 
+import json
 import os
 import shutil
 import signal
@@ -27,7 +28,7 @@ from tests.promises.test_upgrade import installed
 from tests.support.cluster import PATIENCE_S, objstore, until
 from tests.support.importing import KEY, LIFECYCLE, VERSIONING, history, lock_of, ok, put_setting
 from tests.support.interrupted_move import STEPS
-from tests.support.minio_drives import FOUR, MIB, ONE, Volume, content, fill, flip, histories
+from tests.support.minio_drives import FOUR, MIB, ONE, TAGS, Volume, content, fill, flip, histories
 from tests.support.minio_start import MINIO
 from tests.support.mounts import Mount
 
@@ -36,6 +37,11 @@ __all__ = ["container"]
 DRIVE_BYTES = 500 * MIB
 WORN_BYTES = MIB + 400_000
 """The dry run reads the first block of a body, so only damage to a later one shows during the move."""
+PUBLIC = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::plain/*"}
+DEFAULT_RETENTION = (
+    "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
+    "<Mode>GOVERNANCE</Mode><Days>3</Days></DefaultRetention></Rule></ObjectLockConfiguration>"
+)
 
 
 def age(volume):
@@ -296,6 +302,36 @@ def test_a_lost_journal_and_the_remains_of_a_removal_change_no_copy(small, volum
     with container.running("server", volume.source, **ROOT):
         assert histories(container.client("root", KEY), buckets=served) == served
     assert items(volume) == ["first/0"]
+
+
+def test_a_lost_journal_does_not_make_the_moves_own_settings_and_identities_conflicts(container, tmp_path):
+    volume = Volume(tmp_path / "minio", FOUR)
+    with volume.served() as minio:
+        served = fill(minio)
+        settings = {
+            "/plain?lifecycle": LIFECYCLE,
+            "/plain?tagging": TAGS.format("blue"),
+            "/plain?policy": json.dumps({"Version": "2012-10-17", "Statement": [PUBLIC]}),
+            "/locks?object-lock": DEFAULT_RETENTION,
+            "/versions?versioning": VERSIONING.format("Suspended"),
+        }
+        for target, body in settings.items():
+            put_setting(minio, target, body)
+        store = Store(minio.address, "root", tmp_path / "mc")
+        store.add_user("ann", "readonly")
+        store.add_key("ann", "anns-key")
+        store.mc("quota set @/plain --size 1GiB")
+    age(volume)
+    interrupted(container, volume, "before the end", "move")
+    for path in volume.folder.glob(f"d*/{OWN_FOLDER}/import.db*"):
+        path.unlink()
+    with container.running("server", volume.source, **ROOT):
+        assert not (volume.drives[0] / OWN_FOLDER / "not-imported").exists(), container.output
+        root, store = container.client("root", KEY), Store(container.address, "root", None)
+        assert histories(root) == served and store.reads("anns-key", "/versions/a")
+        assert container.client().get("/plain/sha1").status == 200
+        for target, text in zip(settings, ("old", "blue", "s3:GetObject", "<Days>3", "Suspended"), strict=True):
+            assert text in root.get(target).body.decode(), target
 
 
 def test_a_move_takes_over_from_an_unfinished_copy_unless_minio_has_deleted_something(small, volume, container):

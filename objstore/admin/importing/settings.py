@@ -34,6 +34,11 @@ class SettingsLedger:
         """Returns whether this value is the last one that the import has written."""
         return self._journal.fact(self._bucket, _PREFIX + name).partition(" ")[0] == _digest(value)
 
+    def adopt(self, name: str) -> None:
+        """Treats the destination's value as one that the import has written, unless the journal knows the setting."""
+        if not self._journal.fact(self._bucket, _PREFIX + name):
+            self._journal.set_fact(self._bucket, _PREFIX + name, f"{_UNKNOWN} {_UNKNOWN}")
+
     def copy(self, name: str, wanted: str, read: Callable[[], str], write: Callable[[str], None]) -> None:
         """Writes a setting if it has changed in the source. An empty value means that it is not set.
 

@@ -74,8 +74,12 @@ class MovingPair(DriveBucketPair):
         self.keeps_files = is_elsewhere(move.removals.drives, self.source_name)
         self._damaged_bodies: set[tuple[str, str]] = set()
 
+    def prepare(self) -> list[str]:
+        self._settings.adopt()  # No client has written to the cluster yet.
+        return super().prepare()
+
     def restrict(self, *, has_foreign: bool) -> list[str]:
-        return super().restrict(has_foreign=False)  # No client has written to the cluster yet.
+        return super().restrict(has_foreign=False)
 
     def finish(self, *, is_final: bool, has_foreign: bool) -> list[str]:
         return super().finish(is_final=is_final, has_foreign=False)

@@ -46,6 +46,7 @@ _UNVERSIONED = (
     "add a lifecycle rule that expires their noncurrent versions"
 )
 _LOCK = "object-lock"
+_AT_THE_END = ("encryption", _LOCK, "lifecycle")
 _LOCK_WITHOUT_DEFAULT = document("ObjectLockConfiguration", [("ObjectLockEnabled", "Enabled")]).decode()
 _UNSUPPORTED = (HTTPStatus.NOT_IMPLEMENTED, HTTPStatus.METHOD_NOT_ALLOWED)
 _HAS_RULES = (
@@ -102,6 +103,14 @@ class S3BucketSettings:
     def _owner(self) -> str:
         acl = response_document(self._destination.request("GET", self._name, {"acl": ""}).body, "AccessControlPolicy")
         return acl.findtext("Owner/ID") or ""
+
+    def adopt(self) -> None:
+        """Recovers from a lost journal. Only the import may have written to the destination's bucket."""
+        if self._destination.account.head(f"/{self._name}") is not None:
+            for name in (*_AT_THE_END, *_AFTER_OBJECTS):
+                with reporting(name, self._name, []):  # finish() reports a setting that cannot be read.
+                    if self._wanted(name) and self._current(name):
+                        self._ledger.adopt(name)
 
     def prepare(self, reasons: list[str]) -> S3BucketFacts:
         """Creates the bucket if necessary. Adds the settings that cannot be copied to `reasons`."""
@@ -192,7 +201,7 @@ class S3BucketSettings:
         if is_final and versioning_of(self._source, self._source_name) == "Suspended":
             with reporting("versioning", self._name, reasons):
                 self._set_versioning("Suspended")
-        for name in (*(("encryption", _LOCK, "lifecycle") if is_final else ()), *_AFTER_OBJECTS):
+        for name in (*(_AT_THE_END if is_final else ()), *_AFTER_OBJECTS):
             with reporting(name, self._name, reasons):
                 wanted, lost = self._wanted_grants() if name == "acl" else (self._wanted(name), "")
                 reasons += [f"setting acl: {lost}"] if lost else []
