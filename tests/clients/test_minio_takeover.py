@@ -107,8 +107,8 @@ def test_an_import_survives_kills_and_leaves_the_way_back_to_minio(originals, co
     assert own.items() <= volume.fingerprint().items()
 
     replace_container(container)
-    with container.running("server", volume.source, **ROOT, **{VARIABLE: "true"}):
-        assert histories(container.client("root", KEY)) == changed
+    with container.running("server", volume.source, **ROOT, **{VARIABLE: "move"}):
+        assert histories(container.client("root", KEY)) == changed and "=move is ignored" in container.output
         assert "MinIO has run since the import" in container.output and "remove everything" not in container.output
     for drive in volume.drives:
         subprocess.run(f"rm -r {drive}/.minio.sys {drive}/*", shell=True, check=True)

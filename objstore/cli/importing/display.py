@@ -77,7 +77,7 @@ class ImportDisplay:
 
     @contextmanager
     def without_results(self) -> Iterator[None]:
-        """Leaves out the counts of a pass that only checks."""
+        """Leaves out the counts of a pass."""
         self._shows_results = False
         try:
             yield

@@ -43,11 +43,14 @@ def continue_import(run: TakeoverRun) -> None:
         with run.cluster(), stored_keys(load_cluster(run.directory.etc)) as stored:
             is_recent = time.time() - files.ended_ns / 1e9 < _reclaim_age_s(run.directory)
             reader.continuation = Continuation(listed, stored, run.display.problem, is_recent)
-            run.run_passes(reader)
+            with run.display.without_results():  # A pass counts only the items that it was allowed to try.
+                run.run_passes(reader)
     except CommandError as error:
         raise CommandError(*error.lines, _WITHOUT, code=error.code) from None
-    run.end(listed.lines | run.display.problem_lines)
+    left = listed.lines | run.display.problem_lines
+    run.end(left)
     files.end_continuation()
+    run.display.notice(f"{len(left)} item(s) are still not imported" if left else "all items have been imported")
 
 
 class _ContinuedReader(DriveReader):

@@ -52,6 +52,8 @@ def plan(named: Sequence[Path], terminal: Terminal, *, has_peers: bool) -> tuple
         if minios and (kind, result) == (_CONTINUE, PARTIAL) and not has_peers:
             return own, PendingImport(files, kind, accepts_losses)
         files.end_continuation()
+        if minios and kind == MOVE and not files.is_moved:
+            terminal.report_problem(f"warning: {VARIABLE}={text} is ignored, because the data has already been copied")
         if minios:
             terminal.report_problem(files.reminder())
         return own, None

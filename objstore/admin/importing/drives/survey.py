@@ -15,9 +15,12 @@ from objstore.admin.importing.passes import ImportObserver
 from objstore.admin.importing.report import ImportProblem
 from objstore.admin.importing.s3.bucket import unsupported_settings
 from objstore.client.errors import ClientError
+from objstore.runtime.disk.minio_drives import is_fenced
 from objstore.s3.protocol.target import is_bucket_name, is_reserved
 
 _REMNANTS_NAMED = 10
+_REMNANTS = "of deleted or unfinished writes on too few drives, which MinIO does not serve either"
+_MOVED_REMNANTS = "on too few drives, because they have been moved already, or MinIO had deleted or not finished them"
 _OTHER_NAME = "objstore does not allow this name for a bucket; objstore import can rename it with {}=NEW"
 _UNKNOWN_SETTING = "setting {}: this release does not know it; import the bucket from a running MinIO"
 
@@ -85,10 +88,9 @@ class VolumeSurvey:
         for what, count in sorted(omitted.items()):
             self.observer.notice(f"{name}: {count} version(s) are copied without {what}")
         if remnants:
-            self.observer.notice(
-                f"{name}: {remnants} key(s) have remnants of deleted or unfinished writes on too few drives, which "
-                f"MinIO does not serve either: {', '.join(sorted(named))}{', …' * (remnants > len(named))}"
-            )
+            kinds = _MOVED_REMNANTS if any(map(is_fenced, self.source.volume.drives)) else _REMNANTS
+            names = ", ".join(sorted(named)) + ", …" * (remnants > len(named))
+            self.observer.notice(f"{name}: {remnants} key(s) have remnants {kinds}: {names}")
 
     def _report(self, problem: ImportProblem) -> None:
         self.problems += 1
