@@ -65,9 +65,10 @@ def interrupted(container, volume, step, mode, points=(), flags=()):
     assert done.returncode == -signal.SIGKILL, f"{step}: {container.output}"
 
 
-def run_to_refusal(container, volume, mode):
+def run_to_refusal(container, volume, mode, flags=()):
     environ = container.environ | ROOT | {VARIABLE: mode, "OBJSTORE_LOG": "files"}
-    code, _, error = objstore("server", volume.source, "--address", "{}:{}".format(*container.address), environ=environ)
+    address = "{}:{}".format(*container.address)
+    code, _, error = objstore("server", volume.source, *flags, "--address", address, environ=environ)
     return code, error
 
 
@@ -379,6 +380,20 @@ def test_a_move_does_not_begin_without_all_drives_space_secrets_or_consent(volum
     assert volume.fingerprint(OWN_FOLDER) == before
     with container.running("server", volume.source, **ROOT, **{VARIABLE: "move-partial"}):
         assert items(volume) == ["other"] and not minios_files(volume)
+
+
+@pytest.mark.parametrize("mode", ["true", "move"])
+def test_nothing_is_imported_into_a_cluster_that_has_other_drives(volume, container, tmp_path, mode):
+    other, flags = tmp_path / "other", ("--dir", str(tmp_path / "directory"))
+    other.mkdir()
+    with container.running("server", str(other), *flags, **ROOT):
+        pass
+    before = volume.fingerprint()
+    code, error = run_to_refusal(container, volume, mode, flags)
+    assert code != 0 and "its cluster has other drives; choose another --dir" in error
+    assert volume.fingerprint() == before
+    with container.running("server", str(other), *flags, **ROOT):
+        assert container.client("root", KEY).get("/").texts("Buckets/Bucket/Name") == []
 
 
 def test_a_move_names_the_command_that_accepts_an_empty_folder_as_a_drive(small, volume, container):

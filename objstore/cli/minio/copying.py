@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -23,6 +23,7 @@ from objstore.cli.minio.takeover_files import COMPLETE, MANUAL, PARTIAL, VARIABL
 from objstore.cli.objects.remote import with_s3
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.setup.linked_drives import links
 from objstore.core.sizes import describe_size
 
 _ATTEMPTS = 3
@@ -62,8 +63,14 @@ class TakeoverRun:
         words = [mode, "--insecure", f"--state={journal}", f"--cluster={self.directory.root}"]
         return parser.parse_args([*words, str(self.files.named[0])])
 
-    def cluster(self) -> AbstractContextManager[None]:
-        return private_cluster(self.directory, self.options, self.terminal, self.declaration)
+    @contextmanager
+    def cluster(self) -> Iterator[None]:
+        with private_cluster(self.directory, self.options, self.terminal, self.declaration):
+            # The start has corrected the links of drives that have moved.
+            used = {data.parent.resolve() for data in links(self.directory).values()}
+            if not self.files.result and used.isdisjoint(folder.resolve() for folder in self.files.own):
+                raise CommandError(f"{self.directory.root}: its cluster has other drives; choose another --dir")
+            yield
 
     @contextmanager
     def responding(self) -> Iterator[None]:

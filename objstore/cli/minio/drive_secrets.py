@@ -22,10 +22,8 @@ _WAIT_S, _POLL_S = 60.0, 0.5
 
 def require_secrets_on_drives(directory: ClusterDirectory) -> None:
     """Waits until each drive has a current copy of DIR/etc that the next start can open. Raises CommandError."""
-    deadline_s, drives = time.monotonic() + _WAIT_S, links(directory)
-    if not drives:
-        raise CommandError(f"{directory.root}: the cluster does not have these drives; choose another --dir")
-    for link, data in drives.items():
+    deadline_s = time.monotonic() + _WAIT_S
+    for link, data in links(directory).items():
         while problem := _problem(directory, data):
             if time.monotonic() > deadline_s:
                 command = f"objstore drive replace {link.parent.name} {link.name} --cluster {directory.root}"
