@@ -149,15 +149,14 @@ class Checks:
             address = ObjectAddress(disk, partition, index, path.removeprefix("/v1"), hash_hex)
             try:
                 stored = engine.open(address)
+                if not isinstance(stored, StoredObject):
+                    yield f"{path}: no copy on {name}/{disk}"
+                    continue
+                with stored:
+                    if stored.body.pread(stored.size + 1, 0) != expected.body:
+                        yield f"{path}: wrong bytes on {name}/{disk}"
             except Exception as error:
                 yield f"{path}: the copy on {name}/{disk}: {error!r}"
-                continue
-            if not isinstance(stored, StoredObject):
-                yield f"{path}: no copy on {name}/{disk}"
-                continue
-            with stored:
-                if stored.body.pread(stored.size + 1, 0) != expected.body:
-                    yield f"{path}: wrong bytes on {name}/{disk}"
 
     def _homes(self, primaries: object) -> set[tuple[str, str]]:
         by_ip = {node.ip: node.name for node in self._world.nodes}

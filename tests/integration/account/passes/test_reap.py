@@ -197,6 +197,7 @@ def test_several_jobs_share_one_large_container(world, monkeypatch):
     world.fill("c1", [f"o{number}" for number in range(7)])
     for position in range(3):
         broker = world.accounts.broker(position)
+        broker.database.flush()  # The server's report is in the journal, which is merged after a pending file.
         broker.report(ContainerRow("c1", None, None, 7, 7, 0, 0))
         broker.database.flush()
     world.delete_account()
@@ -290,9 +291,10 @@ def test_the_stat_row_of_another_account_does_not_spread(world):
     world.fill("c1", ["a"])
     deleted = SystemClock().now().internal
     set_stat(world.accounts, 0, f"account = 'AUTH_other', status = 'DELETED', delete_timestamp = '{deleted}'")
-    assert world.accounts.replicate(0)[FAILURES]
+    world.accounts.replicate(0)
     world.proxy.head(f"/v1/{ACCOUNT}")  # The read repairs replicas that differ.
-    assert [world.accounts.broker(position).info().is_deleted for position in (1, 2)] == [False, False]
+    assert [world.accounts.broker(position).info().is_deleted for position in range(3)] == [False] * 3
+    assert list(world.nodes.directory.glob("*/*/quarantined/accounts/*"))
 
 
 @pytest.mark.long
