@@ -131,11 +131,12 @@ def test_its_locks_exclude_the_sqlite_of_another_process(tmp_path):
 
 @pytest.mark.parametrize("open_target", [Connection, sqlite3.connect])
 def test_a_backup_takes_the_arguments_and_the_targets_of_sqlite3(open_target):
-    source, target, steps = Connection(":memory:"), open_target(":memory:"), []
-    source.execute("CREATE TABLE t AS SELECT 7")
-    source.backup(target, pages=1, progress=lambda *step: steps.append(step))
-    assert steps == [(sqlite3.SQLITE_OK, 1, 2), (sqlite3.SQLITE_DONE, 0, 2)]
-    assert target.execute("SELECT * FROM t").fetchall() == [(7,)]
+    steps = []
+    with closing(Connection(":memory:")) as source, closing(open_target(":memory:")) as target:
+        source.execute("CREATE TABLE t AS SELECT 7")
+        source.backup(target, pages=1, progress=lambda *step: steps.append(step))
+        assert steps == [(sqlite3.SQLITE_OK, 1, 2), (sqlite3.SQLITE_DONE, 0, 2)]
+        assert target.execute("SELECT * FROM t").fetchall() == [(7,)]
 
 
 class Total:
