@@ -90,9 +90,9 @@ def test_who_may_not_write_learns_nothing_by_them(owner, swift, container, store
 def test_who_may_write_and_not_read_has_them_judged(owner, swift, kind, container, store):
     owner.post(container, headers={"X-Container-Write": swift.member.name})
     etag = store(owner, container)
-    # In Swift's format of versions, a link is judged by what it leads to, which is not for this client to know.
+    # With versions, a link is judged by what it leads to, which is not for this client to know.
     has_swifts_format = "version-id" in owner.head(f"{container}/o?symlink=get").headers.get("x-symlink-target", "")
-    expected = (403, 403) if has_swifts_format and store is link else (412, 201)
+    expected = (403 if has_swifts_format else 412, 403) if kind == "versions" and store is link else (412, 201)
     write = swift.member.put
     assert write(container, "o", headers={"If-None-Match": "*"}, body=b"new").status == expected[0]
     assert write(container, "o", headers={"If-Match": etag}, body=b"new").status == expected[1]

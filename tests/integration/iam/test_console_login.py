@@ -102,7 +102,7 @@ def test_the_request_has_a_new_state_nonce_and_challenge_and_no_secret(console, 
         "scope": "openid groups", "code_challenge_method": "S256",
     }  # fmt: skip
     assert query["state"] == first.state and first.verifier not in first.url
-    for origin in ("", "javascript:alert(1)", f"{ORIGIN}/path", f"{ORIGIN}@example.org"):
+    for origin in ("", "javascript:alert(1)", f"{ORIGIN}/path?query", f"{ORIGIN}@example.org"):
         assert post(app, "openid-requests", origin=origin).status == 400
 
 

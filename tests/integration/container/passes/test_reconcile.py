@@ -243,6 +243,7 @@ class TestWhatCannotBeDecided:
     @pytest.mark.long
     def test_waits_while_the_containers_policy_is_not_known(self, misplaced):
         misplaced.stray()
+        misplaced.nodes.merge_pending_rows()
         for node in primaries(misplaced):
             # Its directory alone: the queue's container, of a new name every hour, may lie in the same partition.
             digest = misplaced.secrets.hash_path("AUTH_a", "c")
