@@ -221,7 +221,9 @@ class _DamagedListing:
             loss = AcceptableLoss("It was empty or deleted. Its name gets 404 instead of 503.", "", self._end_markers)
         finding = self._lost(f"{why}, but no drive has it" if why else "no drive has it", loss)
         # Objects alone prove nothing, because they can be the remains of a bucket that was deleted long ago.
-        is_proven = finding.loss is not None and why and (live_row or is_shard or "/" not in path)
+        # A system account may still wait for the report that creates it, and markers would then make it fail for ever.
+        is_account = "/" not in path and (self.markers or not path.startswith(SYSTEM_ACCOUNT))
+        is_proven = finding.loss is not None and why and (live_row or is_shard or is_account)
         return replace(finding, remember=self._create_markers) if is_proven else finding
 
     def _row_in(self, account: ListingState) -> ListedRow | None:
