@@ -41,6 +41,7 @@ from objstore.db.maintenance.check import names_in
 from objstore.db.replication.inbound import assign_new_id
 from objstore.db.sync_points import raise_sync_points
 from tests.support.cluster import Cluster, like_a_newcomers, until
+from tests.support.databases import merge_pending_rows
 
 _RATES = {"PUT": 40.0, "GET": 8.0}
 _CLIENTS = 4
@@ -222,6 +223,7 @@ def _start_with(cluster: Cluster, bucket: str, count: int) -> list[Path]:
     """Adds a bucket of this many names to the running cluster, and returns its replicas."""
     cluster.request("PUT", f"/{bucket}")
     cluster.stop()
+    merge_pending_rows(cluster.directory.nodes.glob("*/*"))
     fill(replicas := replicas_of(cluster, bucket), count)
     os.sync()
     cluster.start()

@@ -26,6 +26,7 @@ from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import follow_up_timestamp, version_name, versions_container
 from objstore.daemon import recon
+from objstore.db.connection import chexor
 from objstore.runtime.disk.sql import Connection
 from tests.s3.client import Client
 from tests.s3.signing import Signer
@@ -88,7 +89,7 @@ def _fill(cluster: Cluster, count: int, *, is_versioned: bool) -> None:
     for path in cluster.device_path(cluster.nodes[0]).glob("containers/*/*/*/*.db"):
         with closing(Connection(path, timeout_s=60)) as connection, connection:
             connection.execute("BEGIN IMMEDIATE")
-            connection.create_function("chexor", 3, lambda old, name, timestamp: old)
+            connection.create_function("chexor", 3, chexor)  # The auditor verifies this hash.
             container = connection.execute("SELECT container FROM container_info").fetchone()[0]
             connection.executemany(_INSERT, rows.pop(container, ()))
     assert not rows, f"no database was found for {list(rows)}"

@@ -6,7 +6,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.merge import ObjectRow
 from tests.support.cluster import until
-from tests.support.databases import container_databases
+from tests.support.databases import container_databases, merge_pending_rows
 
 MANY = 100_000
 SCROLLED = "const list = document.querySelector('[role=table]').parentElement; list.scrollTop = arguments[0]"
@@ -15,6 +15,7 @@ SCROLLED = "const list = document.querySelector('[role=table]').parentElement; l
 def fill(cluster, container):
     """Adds rows without storing their objects, because a listing needs only the rows."""
     device = cluster.device_path("n1")
+    merge_pending_rows([device])
     for file in device.glob("containers/*/*/*/*.db"):
         partition, _, hash_hex, _ = file.relative_to(device / "containers").parts
         broker = ContainerBroker(container_databases().at(str(device), partition, hash_hex))

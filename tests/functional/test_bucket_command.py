@@ -59,7 +59,10 @@ def test_settings_apply_to_s3_clients(commands, s3, bucket):
     assert s3("PUT", f"/{bucket}/big", b"x" * 2000)[0] == 200
 
 
-def test_show_and_list_tell_the_format_of_versions(commands, bucket):
+def test_show_and_list_tell_the_format_of_versions(commands, bucket, request):
+    if request.config.getoption("--engine") not in ("", "packed"):
+        pytest.skip("only the packed engine has the native format")
+
     def shown():
         (row,) = (each for each in json.loads(commands.ok("bucket", "list", "--json")) if each["name"] == bucket)
         (line,) = (each for each in commands.ok("bucket", "list").splitlines() if bucket in each)

@@ -5,10 +5,15 @@ from __future__ import annotations
 import logging
 import shutil
 import time
+from collections.abc import Iterable
+from contextlib import closing, suppress
 from pathlib import Path
 
+from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import Timestamp
+from objstore.db import on_disk
 from objstore.db.account import broker
 from objstore.db.account.broker import AccountBroker
 from objstore.db.container import broker as container
@@ -34,6 +39,16 @@ def container_databases(fs: Fs | None = None) -> Databases:
 
 def account_databases(fs: Fs | None = None) -> Databases:
     return Databases(broker.KIND, LOGGER, fs or Fs(time.sleep))
+
+
+def merge_pending_rows(drives: Iterable[Path], stored_format: int = CHECKSUMS_FORMAT) -> None:
+    """Does now what the container servers do later. A new container has no file before that."""
+    with closing(Databases(container.KIND, LOGGER, Fs(time.sleep), stored_format=stored_format)) as databases:
+        for drive in map(str, drives):
+            for partition in on_disk.partitions(drive, "containers"):
+                for location in on_disk.locations(drive, "containers", partition):
+                    with suppress(DomainError):
+                        databases.at(drive, location.partition, location.hash).flush()
 
 
 def device(tmp_path: Path, name: str = "sda1") -> str:

@@ -18,15 +18,14 @@ import socket
 import tempfile
 from array import array
 from collections import deque
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from unittest.mock import patch
 
 from objstore.account.app import app_factory as account_factory
 from objstore.container import account_update
 from objstore.container.app import app_factory as container_factory
-from objstore.core.errors import DomainError
-from objstore.db import on_disk, second_copy
+from objstore.db import second_copy
 from objstore.db.pending import journal
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.response import plain
@@ -38,7 +37,7 @@ from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from tests.support import idle_clock
-from tests.support.databases import container_databases
+from tests.support.databases import merge_pending_rows
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device
 from tests.support.stored_formats import STORED_FORMAT
@@ -197,12 +196,8 @@ class StorageNodes:
 
     def merge_pending_rows(self):
         """Does now what the container servers do soon after a write. Daemons find work in the committed rows."""
-        with closing(container_databases()) as databases:
-            for drive in (str(each) for node in range(self.node_count) for each in self.device_root(node).glob("*")):
-                for partition in on_disk.partitions(drive, "containers"):
-                    for location in on_disk.locations(drive, "containers", partition):
-                        with suppress(DomainError):
-                            databases.at(drive, location.partition, location.hash).flush()
+        drives = (each for node in range(self.node_count) for each in self.device_root(node).glob("*"))
+        merge_pending_rows(drives, self.stored_format)
 
     def replace(self, node, kind, app):
         """Replaces a server with another application."""

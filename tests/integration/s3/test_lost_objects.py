@@ -156,7 +156,8 @@ def world(tmp_path, monkeypatch):
 
 
 def both_kinds(*layouts):
-    cases = [(layout, is_versioned) for layout in layouts for is_versioned in (False, True)[: 1 + (layout in NATIVE)]]
+    cases = [(layout, False) for layout in layouts]
+    cases += [pytest.param(layout, True, marks=pytest.mark.native_format) for layout in layouts if layout in NATIVE]
     return pytest.mark.parametrize(("layout", "is_versioned"), cases)
 
 
@@ -267,6 +268,7 @@ def test_a_lost_tombstone_still_deletes(world, layout, is_versioned):
     assert store.get() == (OLD if is_versioned else 404)
 
 
+@pytest.mark.native_format
 @pytest.mark.parametrize("layout", ["replicas", "2+2"])
 def test_a_backfill_carries_the_markers(world, layout):
     store = world(layout, is_versioned=True)
