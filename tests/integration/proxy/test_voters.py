@@ -158,6 +158,7 @@ def test_it_acknowledges_rows_of_a_shard_that_others_will_list(nodes, late, gone
         # In the root's partition, the shard would share what the proxy learns from the root's lease.
         plans = (Sharding(databases, "AUTH_a/c", ["m"]) for _ in range(100))
         next(each for each in plans if partition(each.shards[1].name) != partition(each.path)).begin().finish()
+    nodes.merge_pending_rows()
     left = nodes.device_root(C) / f"sd{C}" / "containers"
     nodes.stop(C)
     shutil.rmtree(left)
