@@ -305,7 +305,8 @@ def test_a_lost_journal_and_the_remains_of_a_removal_change_no_copy(small, volum
     assert items(volume) == ["first/0"]
 
 
-def test_a_lost_journal_does_not_make_the_moves_own_settings_and_identities_conflicts(container, tmp_path):
+@pytest.mark.parametrize("mode", ["move", "true"])
+def test_a_lost_journal_does_not_make_the_takeovers_own_settings_and_identities_conflicts(container, tmp_path, mode):
     volume = Volume(tmp_path / "minio", FOUR)
     with volume.served() as minio:
         served = fill(minio)
@@ -323,10 +324,10 @@ def test_a_lost_journal_does_not_make_the_moves_own_settings_and_identities_conf
         store.add_key("ann", "anns-key")
         store.mc("quota set @/plain --size 1GiB")
     age(volume)
-    interrupted(container, volume, "before the end", "move")
+    interrupted(container, volume, "before the end", mode)
     for path in volume.folder.glob(f"d*/{OWN_FOLDER}/import.db*"):
         path.unlink()
-    with container.running("server", volume.source, **ROOT):
+    with container.running("server", volume.source, **ROOT, **({} if mode == "move" else {VARIABLE: mode})):
         assert not (volume.drives[0] / OWN_FOLDER / "not-imported").exists(), container.output
         root, store = container.client("root", KEY), Store(container.address, "root", None)
         assert histories(root) == served and store.reads("anns-key", "/versions/a")

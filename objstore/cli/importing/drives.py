@@ -62,6 +62,7 @@ class DriveReader:
         self._s3 = DriveS3(volume)
         self.on_key: Callable[[str, VolumeKey], None] = lambda bucket, key: None
         """As in VolumeSurvey."""
+        self.pair_class: type[DriveBucketPair] = DriveBucketPair
 
     @classmethod
     def open(
@@ -119,7 +120,7 @@ class DriveReader:
     def pairs(
         self, buckets: Sequence[tuple[str, str]], new: ImportDestination, one_pass: ImportPass
     ) -> list[BucketPair]:
-        return [self.pair(DriveBucketPair, names, new, one_pass) for names in buckets]
+        return [self.pair(self.pair_class, names, new, one_pass) for names in buckets]
 
     def pair(
         self,

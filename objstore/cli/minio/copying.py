@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
+from objstore.admin.importing.drives.pair import TakeoverPair
 from objstore.admin.importing.report import ImportCounts
 from objstore.cli.cluster.options import owner_key
 from objstore.cli.cluster.options.declared import Declaration
@@ -108,6 +109,7 @@ def copy_all(run: TakeoverRun) -> None:
     """Raises CommandError."""
     files, display = run.files, run.display
     reader = DriveReader.open(run.arguments(files.journal), display, files.named, run.root_user)
+    reader.pair_class = TakeoverPair
     survey = reader.survey
     if survey.problems and not run.accepts_losses:
         raise CommandError(f"the {survey.problems} item(s) above cannot be imported", _ACCEPT, code=INCOMPLETE)

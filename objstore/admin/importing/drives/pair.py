@@ -102,6 +102,14 @@ class DriveBucketPair(S3BucketPair):
             raise NotCopyable(DAMAGED)
 
 
+class TakeoverPair(DriveBucketPair):
+    """No client has written to its destination yet, so every setting there is the import's, even without a journal."""
+
+    def prepare(self) -> list[str]:
+        self._settings.adopt()
+        return super().prepare()
+
+
 def listed_versions(key: VolumeKey) -> Iterator[ListedObject]:
     for place, (version, _) in enumerate(key.versions):
         etag = version.etag if version.layout or version.refusal else MARKER

@@ -12,7 +12,7 @@ from itertools import chain, takewhile
 from typing import Any
 
 from objstore.admin.importing.drives.bodies import DamagedBody
-from objstore.admin.importing.drives.pair import DriveBucketPair, listed_versions
+from objstore.admin.importing.drives.pair import TakeoverPair, listed_versions
 from objstore.admin.importing.drives.quorum import UNKNOWN
 from objstore.admin.importing.drives.volume import VolumeKey
 from objstore.admin.importing.journal import SOURCE
@@ -65,7 +65,7 @@ class MoveContext:
     check_source: Callable[[], None]
 
 
-class MovingPair(DriveBucketPair):
+class MovingPair(TakeoverPair):
     """See ReleasingPair. A pass sees only the keys that MinIO's files still have, so none of them counts as deleted."""
 
     def __init__(self, *arguments: Any, move: MoveContext, **options: Any) -> None:
@@ -73,10 +73,6 @@ class MovingPair(DriveBucketPair):
         self._move = move
         self.keeps_files = is_elsewhere(move.removals.drives, self.source_name)
         self._damaged_bodies: set[tuple[str, str]] = set()
-
-    def prepare(self) -> list[str]:
-        self._settings.adopt()  # No client has written to the cluster yet.
-        return super().prepare()
 
     def restrict(self, *, has_foreign: bool) -> list[str]:
         return super().restrict(has_foreign=False)
