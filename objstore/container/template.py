@@ -11,11 +11,11 @@ import os
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.blanks import write_image
 from objstore.db.container.broker import ContainerBroker, ContainerStat, insert_creation, read_info
 from objstore.db.container.creation import ContainerCreation
 from objstore.db.database import Database
 from objstore.db.location import CONTAINERS
+from objstore.db.page_checksums import stamped
 from objstore.db.replication.summary import read_overview, store
 from objstore.db.saved_settings import settings_of_stat
 
@@ -56,7 +56,7 @@ def _create_file(database: Database, creation: ContainerCreation) -> ContainerSt
     assert overview is not None, "a new container has no shard ranges"
 
     def fill(fd: int, path: str) -> None:
-        write_image(database.shared.fs, fd, path, image, has_checksums=has_checksums)
+        database.shared.fs.write(fd, stamped(image) if has_checksums else image)
         store(path, os.fstat(fd).st_ino, overview)
 
     return overview.stat if database.create_file(fill, settings_of_stat(overview.stat, -1)) else None

@@ -11,9 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from objstore.db import page_checksums
 from objstore.db.connection import Handle, connect
-from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
 
 
@@ -41,10 +39,3 @@ class BlankDatabases:
             with suppress(sqlite3.Error):
                 handle.connection.rollback()
                 self._idle[has_checksums].append(handle)
-
-
-def write_image(fs: Fs, fd: int, path: str, image: bytes, *, has_checksums: bool) -> None:
-    """Fills an empty private file with a serialized blank, without a sync. Blocks."""
-    fs.write(fd, image)
-    if has_checksums:
-        page_checksums.stamp(path, image)

@@ -9,11 +9,12 @@ from __future__ import annotations
 import os
 import time
 from contextlib import closing
+from itertools import chain
 from urllib.parse import quote
 
 from objstore.db.connection import connect, retry_while_busy
 from objstore.runtime.disk import sql_header
-from objstore.runtime.disk.sql import VERSION, Connection, write_pages
+from objstore.runtime.disk.sql import VERSION, Connection, add_checksums
 from objstore.runtime.disk.sql_header import CHECKSUM_BYTES, PageFormat
 
 
@@ -38,18 +39,19 @@ def rewrite(source: Connection, target: str, *, with_checksums: bool) -> None:
     reserved_bytes = CHECKSUM_BYTES if with_checksums else 0
     source.execute("VACUUM INTO ?", (f"file:{quote(target)}?reserve={reserved_bytes}",))
     # VACUUM leaves the pages without checksums that it writes before page 1, which are most of a large file.
-    with open(target, "rb", buffering=0) as file:
+    with open(target, "r+b") as file:
         header = sql_header.parse(file.read(sql_header.HEADER_BYTES))
         assert header is not None and header.reserved_bytes == reserved_bytes
         size = header.page_bytes
         application_id = sql_header.checksums_id(VERSION) if with_checksums else 0
         first = sql_header.with_application_id(os.pread(file.fileno(), size, 0), application_id)
-        offsets = range(0, os.fstat(file.fileno()).st_size if with_checksums else size, size)
-        write_pages(target, ((at, os.pread(file.fileno(), size, at) if at else first) for at in offsets))
+        others = (os.pread(file.fileno(), size, at) for at in range(size, os.fstat(file.fileno()).st_size, size))
+        file.seek(0)
+        file.writelines(add_checksums(chain([first], others)) if with_checksums else [first])
 
 
-def stamp(path: str, image: bytes) -> None:
-    """Adds the checksums to a private file that holds `image`, because a database in memory has only room for them."""
+def stamped(image: bytes) -> bytes:
+    """Returns a serialized database with its checksums, because a database in memory has only room for them."""
     header = sql_header.parse(image)
     assert header is not None
-    write_pages(path, ((at, image[at : at + header.page_bytes]) for at in range(0, len(image), header.page_bytes)))
+    return b"".join(add_checksums(image[at : at + header.page_bytes] for at in range(0, len(image), header.page_bytes)))

@@ -22,10 +22,11 @@ from typing import NamedTuple, TypeVar
 
 from objstore.core.part_power import is_partition_of
 from objstore.db import damage, second_copy
-from objstore.db.blanks import BlankDatabases, write_image
+from objstore.db.blanks import BlankDatabases
 from objstore.db.connection import Handle
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
+from objstore.db.page_checksums import stamped
 from objstore.db.pending import codec
 from objstore.db.pending.contents import read_contents
 from objstore.db.pending.journal import journal_of
@@ -173,7 +174,7 @@ class UnbuiltDatabases:
         fd, path = fs.open_temporary(location.directory, suffix=".db.tmp")
         stack.callback(fs.unlink, path)
         stack.callback(os.close, fd)
-        write_image(fs, fd, path, image, has_checksums=True)
+        fs.write(fd, stamped(image))
         if annotate is not None:
             annotate(path, os.fstat(fd).st_ino)
         return _Draft(location, path, fd, data, settings)

@@ -21,11 +21,11 @@ from typing import Any, NoReturn, Self
 from urllib.parse import quote
 
 import apsw
-import apsw.sqlite_extra
 
 from objstore.runtime.disk import sql_header
 from objstore.runtime.disk.sql_header import FileHeader, PageFormat
 from objstore.runtime.disk.sql_interface import ReleasedInterface, RowFactory
+from objstore.runtime.disk.sql_library import CHECKSUM_VFS, release_files
 
 Parameters = Sequence[Any] | Mapping[str, Any]
 
@@ -49,13 +49,9 @@ _CLASSES: dict[int, type[sqlite3.Error]] = {
     sqlite3.SQLITE_MISUSE: sqlite3.ProgrammingError,
 }
 """The class for each primary result code, if it is not OperationalError."""
-_VFS = "cksmvfs"
 _INCONSISTENT = "the header has a wrong count of reserved bytes"
 _READ_ERRNOS = frozenset({errno.EIO, errno.ENXIO, errno.ERANGE})
 """The errors of a read that SQLite reports as a malformed database."""
-
-with closing(apsw.Connection(":memory:")) as _loader:
-    apsw.sqlite_extra.load(_loader, "cksumvfs")
 
 
 class Connection(ReleasedInterface):
@@ -65,16 +61,17 @@ class Connection(ReleasedInterface):
     timeout_s: How long a statement waits for a lock.
     """
 
-    __slots__ = ("_reserved_bytes", "__weakref__")
+    __slots__ = ("_reserved_bytes", "_is_closing", "__weakref__")
 
     def __init__(self, path: str | os.PathLike[str], mode: str = "rw", timeout_s: float = 0.0) -> None:
         super().__init__()
         self._reserved_bytes: int | None = None
+        self._is_closing = False
         name = os.fspath(path)
         name = f"./{name}" if name.startswith("file:") else name  # URIs are allowed only for VACUUM INTO.
         location = f"file:{quote(name)}?immutable=1" if mode == "immutable" else name
         try:
-            self._native = apsw.Connection(location, _MODES[mode] | apsw.SQLITE_OPEN_URI, _VFS)
+            self._native = apsw.Connection(location, _MODES[mode] | apsw.SQLITE_OPEN_URI, CHECKSUM_VFS)
         except apsw.Error as error:
             raise _translated(error) from None
         try:
@@ -84,7 +81,7 @@ class Connection(ReleasedInterface):
                 self._native.set_busy_timeout(int(timeout_s * 1000))
             self._check_file(name)
         except BaseException:
-            self.close()
+            self._native.close(True)  # close() would read the schema of a damaged file.
             raise
 
     def execute(self, statement: str, parameters: Parameters = (), /) -> Cursor:
@@ -132,7 +129,14 @@ class Connection(ReleasedInterface):
             self.execute("ROLLBACK")
 
     def close(self) -> None:
-        self._call(self._native.close, True)
+        if self._is_closing:
+            return  # Another thread is using the connection without the GIL, so it must not be freed.
+        self._is_closing = True
+        try:
+            release_files(self._native)
+            self._call(self._native.close, True)
+        finally:
+            self._is_closing = False
 
     def __enter__(self) -> Self:
         return self
@@ -376,16 +380,18 @@ class Cursor:
         self._native.close(True)
 
 
-def write_pages(path: str, pages: Iterable[tuple[int, bytes]]) -> None:
-    """Overwrites pages of a file that no connection has opened, given by offset. Raises sqlite3.Error.
+def add_checksums(pages: Iterable[bytes]) -> Iterator[bytearray]:
+    """Yields the pages of a database with their checksums. Page 1 must come first. Raises sqlite3.Error.
 
-    Page 1 must come first. If it has room for a checksum, the extension computes one for every page.
+    The extension puts a checksum into the buffer that it writes. Its file is not on a drive, because APSW holds the
+    GIL during that write.
     """
     try:
-        file = apsw.VFSFile(_VFS, os.path.abspath(path), [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_READWRITE, 0])
+        file = apsw.VFSFile(CHECKSUM_VFS, os.devnull, [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_READWRITE, 0])
         try:
-            for offset, page in pages:
-                file.xWrite(bytearray(page), offset)  # The extension puts the checksum into this buffer.
+            for number, page in enumerate(map(bytearray, pages)):
+                file.xWrite(page, number * len(page))
+                yield page
         finally:
             file.xClose()
     except apsw.Error as error:
