@@ -172,7 +172,8 @@ def test_a_conversion_waits_for_a_missing_drive_and_can_be_reversed(tmp_path):
         assert cluster.request("PUT", "/c")[0] == 201
         client, drive = Client(cluster, "a", 30), cluster.device_path("n2")
         drive.rename(tmp_path / "away")
-        assert engine(cluster, "files", "--no-wait")[0] == 3
+        code, _, error = engine(cluster, "files", "--no-wait")
+        assert code == 3, error
         until(lambda: "2 of 3 drives finished" in engine(cluster)[1], "the other drives are converted", poll_s=0.3)
         code, output, _ = engine(cluster, "files", "--no-wait")
         assert code == 3 and "default: converting to files\n" in output

@@ -49,6 +49,10 @@ class LoweringUnfinished(DomainError):
         )
 
 
+class DrivesNotLowered(LoweringUnfinished):
+    """Everything has been lowered except for some drives, which did not respond."""
+
+
 def lower_cluster(directory: ClusterDirectory) -> int:
     """Returns the number of databases that have been changed, once no drive of any node has the higher format."""
     if is_multi_node(directory) or lock.is_held(directory.run):
@@ -111,8 +115,11 @@ def _through_servers(cluster: Cluster) -> int:
                     break
         problems = mark_replacements(cluster, sorted(uploads)) if uploads else {}
     problems |= {drive.label: "it keeps getting more" for drive, count in counts.items() if count}
-    if problems := problems | {label: reason for label, reason in drives.silent.items() if reason != UNSUPPORTED}:
-        raise LoweringUnfinished(problems)
+    silent = {label: reason for label, reason in drives.silent.items() if reason != UNSUPPORTED}
+    if problems:
+        raise LoweringUnfinished(problems | silent)
+    if silent:
+        raise DrivesNotLowered(silent)
     return total
 
 

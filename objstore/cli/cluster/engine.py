@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin import journal
-from objstore.admin.configuration.lowering import lower_cluster, lowered_text
+from objstore.admin.configuration.lowering import DrivesNotLowered, lower_cluster, lowered_text
 from objstore.admin.configuration.settings import change_settings
 from objstore.admin.engines import EngineAdmin
 from objstore.admin.native_buckets import NativeBucket
@@ -97,9 +97,17 @@ def _run_on_cluster(arguments: argparse.Namespace, terminal: Terminal) -> int:
         on_progress = (lambda found: None) if arguments.no_wait else progress.show
         indexes = [policy.index for policy in policies]
         waits = not arguments.no_wait
+        must_lower = False
         if arguments.engine == FILE_ENGINE:
-            _leave_checksums_format(directory, indexes, journal.current_author(terminal.environ), progress)
-        admin.convert(indexes, arguments.engine, on_stage, on_progress, waits=waits, convert_buckets=convert_buckets)
+            try:
+                _leave_checksums_format(directory, indexes, journal.current_author(terminal.environ), progress)
+            except DrivesNotLowered:
+                must_lower = True  # The other drives can be converted meanwhile.
+        has_ended = admin.convert(
+            indexes, arguments.engine, on_stage, on_progress, waits=waits, convert_buckets=convert_buckets
+        )
+        if has_ended and must_lower:
+            progress.note(lowered_text(lower_cluster(directory)))
     return _print(["--cluster", str(directory.root)], policies, admin.read(), terminal, as_json=arguments.json)
 
 
