@@ -31,7 +31,7 @@ DeleteBucket                          5         15         20
 LAYOUTS = {"single": (1, ()), "replicas": (4, ()), "2+2": (4, ("--policy", "main:2+2"))}
 MARGINS = {"DeleteObjects, 100 keys": 2.0}
 """Timing decides which keys share a batch."""
-_USER, _REQUESTS, _SMALL = "admin:admin", 5, b"x" * 4096
+_USER, _REQUESTS, _SMALL = "admin:admin", 12, b"x" * 4096
 
 
 def count_flushes(cluster, disks, connection):

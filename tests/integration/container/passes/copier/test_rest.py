@@ -126,7 +126,8 @@ def test_one_request_to_each_drive_advances_the_recovery_points_of_all_idle_buck
     before = [each.copier.progress.point_s for each in world.daemon.workers.values()]
     own_nodes.seen.clear()
     world.daemon.check_idle_flows()
-    assert sorted(each[:3] for each in own_nodes.seen) == [("container", number, "REPLICATE") for number in range(3)]
+    seen = [each[:3] for each in own_nodes.seen if each[0] != "account"]  # The servers report their counts later.
+    assert sorted(seen) == [("container", number, "REPLICATE") for number in range(3)]
     after = [each.copier.progress.point_s for each in world.daemon.workers.values()]
     assert len(after) == 4 and all(
         old < new <= world.clock.now().seconds for old, new in zip(before, after, strict=True)
