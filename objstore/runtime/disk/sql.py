@@ -49,6 +49,8 @@ _CLASSES: dict[int, type[sqlite3.Error]] = {
     sqlite3.SQLITE_MISUSE: sqlite3.ProgrammingError,
 }
 """The class for each primary result code, if it is not OperationalError."""
+_MESSAGES = {WRONG_CHECKSUM: "a page has a wrong checksum", sqlite3.SQLITE_FULL: "database or disk is full"}
+"""The texts that replace those of APSW, which has none for a failed step of a backup."""
 _INCONSISTENT = "the header has a wrong count of reserved bytes"
 _READ_ERRNOS = frozenset({errno.EIO, errno.ENXIO, errno.ERANGE})
 """The errors of a read that SQLite reports as a malformed database."""
@@ -411,7 +413,7 @@ def _translated(error: Exception) -> Exception:
     if isinstance(error, apsw.Error):
         code = getattr(error, "extendedresult", 0)
         code = code if code > 0 else getattr(error, "result", 0)
-        message = "a page has a wrong checksum" if code == WRONG_CHECKSUM else str(error)
+        message = _MESSAGES.get(code) or str(error)
         return error_with(code if code > 0 else sqlite3.SQLITE_MISUSE, message)
     if isinstance(error, UnicodeDecodeError):
         return error_with(sqlite3.SQLITE_CORRUPT, "the database contains text that is not UTF-8")
