@@ -361,6 +361,9 @@ def test_a_new_drive_relieves_a_store_in_which_one_full_drive_has_missed_writes(
         assert cluster.objstore("drive", "add", site.root, "n1", new.point, "--yes")[0] == 0
 
         def has_ended():
+            for point in site.points:  # The reserve of such a small drive is too small even for the listings.
+                space, ballast = shutil.disk_usage(point), point / "ballast"
+                os.truncate(ballast, max(0, ballast.stat().st_size - max(0, space.total // 250 - space.free)))
             return not json.loads((site.root / "etc" / "rings.json").read_text()).get("is_moving")
 
         until(has_ended, "the move has ended", 600, 1.0)

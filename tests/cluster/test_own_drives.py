@@ -119,7 +119,7 @@ def test_objects_are_stored_and_repaired_on_their_own_drives(tmp_path):
             assert cluster.request("PUT", name, headers=headers)[0] == 201
             assert cluster.request("PUT", f"{name}/o", b"data")[0] == 201
         until(lambda: holders(cluster, "n1", "objects-1") == {"h1"}, "n1 has the object")
-        assert holders(cluster, "n1", "containers") == {"d1"}
+        assert until(lambda: holders(cluster, "n1", "containers"), "n1 has built the databases") == {"d1"}
         until(lambda: objstore("status", tmp_path)[0] == 0, "the cluster is healthy", 120, 2)
         shutil.rmtree(cluster.device_path("n1", "h1"))
         command(cluster, "drive", "replace", "n1", "h1", "--yes")

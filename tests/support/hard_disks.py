@@ -84,10 +84,15 @@ class HardDisk:
         run(["umount", str(self.path)])
 
     def _stop_simulator(self) -> None:
-        """The kernel releases the file some time after the loop device has been detached."""
+        """The kernel releases the file some time after the loop device has been detached.
+
+        A mount namespace that another test has created meanwhile keeps a copy of the mount for as long as it lasts.
+        """
         deadline_s = time.monotonic() + _RELEASE_S
         while subprocess.run(["umount", self._raw], capture_output=True).returncode:
-            assert time.monotonic() < deadline_s, f"{self._raw} is still in use"
+            if time.monotonic() > deadline_s:
+                run(["umount", "--lazy", str(self._raw)])
+                return
             time.sleep(0.05)
 
 
