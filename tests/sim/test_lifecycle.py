@@ -12,7 +12,7 @@ pytestmark = pytest.mark.long
 
 
 def test_an_object_that_is_overwritten_after_the_scan_is_never_removed():
-    trace = passes("--mix", "lifecycle", "--seeds", "1..20", "--jobs", "2", "--trace")
+    trace = passes("--mix", "lifecycle", "--seeds", "21..40", "--jobs", "2", "--trace")
     totals = sum((Counter(json.loads(text)) for text in re.findall(r"lifecycle totals (.*)", trace)), Counter())
     # The runs prove something only if the clients and the daemons each won some races, and faults struck.
     assert all(totals[name] for name in ("expired", "changed", "failures", "killed")), totals
