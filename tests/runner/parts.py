@@ -45,6 +45,8 @@ SLOWEST_FILES = (
     "test_sim",
     "test_model",
     "test_environments",
+    "test_damage",
+    "test_opening",
     "test_upgrade",
     "test_soak",
     "test_policies",

@@ -72,6 +72,10 @@ class SimSite:
     def places(self) -> list[str]:
         return list(self.world.directories)
 
+    def earliest_clock_s(self) -> float:
+        """The time on the site's slowest clock."""
+        return time.time() + min(each.skew_s for each in (*self.world.nodes, *self.world.proxies))
+
     def latest_clock_s(self) -> float:
         """The time on the site's fastest clock."""
         return time.time() + max(each.skew_s for each in (*self.world.nodes, *self.world.proxies))

@@ -178,7 +178,10 @@ class SitesScenario:
         headers: Any = (),
     ) -> None:  # fmt: skip
         stamps: list[Timestamp] = []
+        earliest_s = site.earliest_clock_s()
         answer = site.s3(method, f"/{key}{query}", body, headers, stamps)
+        if kind == _REMOVE and not stamps and float(query.partition("=")[2]) > earliest_s:
+            return  # An absent version whose id is ahead of the clock gets no tombstone (decision 74).
         if answer is not None and answer.status in (200, 204) and b"<Error>" not in answer.body:
             version_id, time = answer.headers.get("x-amz-version-id", "null"), Timestamp(min(stamps or [ZERO]).ticks)
             self._changes.append(_Change(site, kind, key, version_id, time, etag, site.latest_clock_s()))
