@@ -29,9 +29,9 @@ def test_each_client_selects_the_policy_and_reads_with_two_drives_gone(tmp_path,
             done = subprocess.run(words, env=environ, capture_output=True, text=True, timeout=3 * PATIENCE_S)
             return done.stderr if done.returncode else ""
 
-        def create(bucket, location):
+        def create(bucket, location, *options):
             configuration = "--create-bucket-configuration", f"LocationConstraint={location}"
-            return run(*aws, "s3api", "create-bucket", "--bucket", bucket, *configuration)
+            return run(*aws, *options, "s3api", "create-bucket", "--bucket", bucket, *configuration)
 
         assert create("by-aws", ":cold") == create("with-region", "us-east-2:cold") == ""
         assert run(tools.rclone, "mkdir", ":s3:by-rclone", "--s3-location-constraint", ":cold") == ""
@@ -41,7 +41,7 @@ def test_each_client_selects_the_policy_and_reads_with_two_drives_gone(tmp_path,
             assert cluster.request("HEAD", f"/{bucket}")[1]["x-storage-policy"] == "cold"
         assert "InvalidLocationConstraint" in create("unknown", ":warm")
         assert "use the location :POLICY" in create("no-colon", "cold")
-        assert "has the storage policy cold" in create("by-aws", ":gold")
+        assert "has the storage policy cold.</Detail>" in create("by-aws", ":gold", "--debug")
 
         film, copy = tmp_path / "film", tmp_path / "copy"
         film.write_bytes(os.urandom(12 << 20))
