@@ -43,6 +43,7 @@ HEALTHY = {
     f'objstore_event_backlog_age_seconds{{{SERVER}, target="hook"}}': "1x9000",
     f'objstore_bucket_replication_behind_seconds{{{SERVER}, target="t"}}': "1x9000",
     f'objstore_bucket_replication_failed_operations{{{SERVER}, target="t"}}': "0x9000",
+    f'objstore_damaged_items{{{SERVER}, device="sdb1"}}': "0x9000",
     f'objstore_quarantined_items{{{SERVER}, kind="object"}}': "3x9000",
     f'objstore_verification_remaining_seconds{{{SERVER}, device="sdb1", kind="object"}}': "2592000-60x9000",
     f'objstore_daemon_pass_failures{{{SERVER}, daemon="object-updater"}}': "0x9000",

@@ -99,15 +99,20 @@ def drives_of(*clusters):
     return [cluster.device_path(node) for cluster in clusters for node in cluster.nodes]
 
 
+def sizes_of_files(drive):
+    objects = DriveObjects(drive)
+    files = [objects.parts(partition, name) for partition, name, _ in hash_directories(f"{drive}/objects")]
+    return {parts.data_size() for parts in files if parts.files}
+
+
 def assert_stored_as(target, drives):
     for drive in drives:
-        objects = DriveObjects(drive)
-        files = [objects.parts(partition, name) for partition, name, _ in hash_directories(f"{drive}/objects")]
-        sizes = {parts.data_size() for parts in files if parts.files}
         if target == "packed":
-            assert DriveObjects(drive).packed_count() and sizes <= {LARGE_BYTES}
+            assert DriveObjects(drive).packed_count()
+            # The file of a deleted object is removed a few seconds later.
+            until(lambda: sizes_of_files(drive) <= {LARGE_BYTES}, "only large objects have files")  # noqa: B023
         else:
-            assert not (drive / "objects" / "packed").exists() and sizes - {LARGE_BYTES}
+            assert not (drive / "objects" / "packed").exists() and sizes_of_files(drive) - {LARGE_BYTES}
 
 
 @pytest.mark.long
