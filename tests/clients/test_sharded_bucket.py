@@ -40,7 +40,7 @@ SETTINGS = {
 def shard_counts(cluster):
     """Returns the number of shards of each root, as one of its replicas has it."""
     found = {}
-    for path in cluster.directory.root.glob("**/containers/*/*/*/*_*.db"):
+    for path in cluster.directory.root.glob("nodes/*/*/containers/*/*/*/*_*.db"):
         with closing(sqlite3.connect(f"{path.as_uri()}?mode=ro", uri=True, timeout=60)) as connection:
             found.update(connection.execute(_SHARDS, (ShardState.ACTIVE,)))
     return found

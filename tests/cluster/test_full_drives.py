@@ -350,7 +350,8 @@ def test_a_new_drive_relieves_a_store_in_which_one_full_drive_has_missed_writes(
 
         def take_free_space(point):
             space = shutil.disk_usage(point)
-            (point / "ballast").write_bytes(bytes(max(0, space.free - space.total // 250)))
+            with suppress(OSError):  # The servers may have taken the rest meanwhile.
+                (point / "ballast").write_bytes(bytes(max(0, space.free - space.total // 250)))
 
         fill("early")
         take_free_space(site.points[0])
