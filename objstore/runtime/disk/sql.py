@@ -83,7 +83,7 @@ class Connection(ReleasedInterface):
                 self._native.set_busy_timeout(int(timeout_s * 1000))
             self._check_file(name)
         except BaseException:
-            self._native.close(True)  # close() would read the schema of a damaged file.
+            self.close()
             raise
 
     def execute(self, statement: str, parameters: Parameters = (), /) -> Cursor:

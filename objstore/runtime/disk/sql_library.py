@@ -33,13 +33,14 @@ with suppress(ValueError):  # A build that hides the symbol keeps APSW's way of 
 def release_files(connection: apsw.Connection) -> None:
     """Rolls back, and replaces the database with an empty one in memory. The caller must then close the connection.
 
-    The files stay open if a cursor is unfinished or the schema is unreadable.
+    The files stay open if a cursor is unfinished, or if SQLite would first read the schema. The file may have been
+    replaced, and that read would then roll back the journal of its successor.
     """
     with suppress(apsw.Error):
         if not (_deserialize and connection.filename):
             return
         if connection.in_transaction:
             connection.execute("ROLLBACK")
-        if connection.txn_state() == apsw.SQLITE_TXN_NONE:
-            connection.set_busy_timeout(0)
+        schema_bytes, _ = connection.status(apsw.SQLITE_DBSTATUS_SCHEMA_USED)
+        if schema_bytes and connection.txn_state() == apsw.SQLITE_TXN_NONE:
             _deserialize(connection.sqlite3_pointer(), b"main", None, 0, 0, 0)

@@ -198,6 +198,20 @@ def test_a_program_for_sqlite3_gets_the_same_results(tmp_path):
         assert list(program_for_sqlite3(ours)) == expected
 
 
+@pytest.mark.parametrize("last", ["", "SELECT * FROM t", "VACUUM", "BEGIN; CREATE TABLE u (a)"])
+def test_closing_a_replaced_file_leaves_the_journal_of_its_successor_alone(tmp_path, last):
+    path = tmp_path / "a.db"
+    with closing(Connection(path, "rwc")) as first:
+        first.execute("CREATE TABLE t (a)")
+    old = Connection(path)
+    old.executescript(f"{last}; ROLLBACK" if last.startswith("BEGIN") else last)
+    path.rename(tmp_path / "old.db")
+    with closing(Connection(path, "rwc")) as new:
+        new.executescript("PRAGMA synchronous = OFF; CREATE TABLE t (a); BEGIN; INSERT INTO t VALUES (1)")
+        old.close()
+        assert (tmp_path / "a.db-journal").exists()
+
+
 def test_the_connection_and_the_cursor_have_the_methods_of_sqlite3():
     later = {"autocommit", "getconfig", "setconfig"}  # Release 0.5 supports Python 3.11, which lacks these.
     for ours, theirs in ((Connection, sqlite3.Connection), (Cursor, sqlite3.Cursor)):
