@@ -19,6 +19,7 @@ from objstore.cli.importing.drives import DriveReader
 from objstore.cli.importing.runs import INCOMPLETE, ImportRun
 from objstore.cli.minio.free_space import check_free_space
 from objstore.cli.minio.interim_server import interim_server, tls_context
+from objstore.cli.minio.late_rows import await_late_rows
 from objstore.cli.minio.private_cluster import private_cluster
 from objstore.cli.minio.takeover_files import COMPLETE, MANUAL, PARTIAL, VARIABLE, TakeoverFiles
 from objstore.cli.objects.remote import with_s3
@@ -71,6 +72,7 @@ class TakeoverRun:
             used = {data.parent.resolve() for data in links(self.directory).values()}
             if not self.files.result and used.isdisjoint(folder.resolve() for folder in self.files.own):
                 raise CommandError(f"{self.directory.root}: its cluster has other drives; choose another --dir")
+            await_late_rows(sorted(self.directory.nodes.glob("*/*")), self.display.notice)
             yield
 
     @contextmanager

@@ -60,7 +60,8 @@ def _private_declaration(directory: ClusterDirectory, declaration: Declaration) 
     """Leaves out the event targets, and makes the probes fail, because a container's health check finds any port."""
     settings = {name: value for name, value in declaration.settings.items() if name != _AUDIT_TARGET}
     settings["healthcheck.pending_path"] = str(directory.etc)
-    return Declaration(settings, declaration.defaults, declaration.secrets, prepare=declaration.prepare)
+    defaults = declaration.defaults | {"object-updater.interval": "1"}  # The import waits for it (late_rows.py).
+    return Declaration(settings, defaults, declaration.secrets, prepare=declaration.prepare)
 
 
 def fork_child(run: Callable[[], int]) -> int:
