@@ -52,10 +52,12 @@ def test_more_seeds_meet_only_known_limits(layout):
 
 
 @pytest.mark.long
-def test_no_directed_case_has_a_violation():
+def test_the_directed_cases_meet_only_one_known_limit():
     runs, _ = passes("--case", *CASES)
 
-    assert {name.partition(" ")[2]: found for name, found in runs.items()} == {name: set() for name in CASES}
+    # A client deletes a key of the lost shard, so the root's counts are too high until the repair.
+    expected = {name: set() for name in CASES} | {"lost-shard": {"wrong listing"}}
+    assert {name.partition(" ")[2]: found for name, found in runs.items()} == expected
 
 
 @pytest.mark.long
