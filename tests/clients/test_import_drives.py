@@ -349,6 +349,17 @@ def test_the_memory_of_a_listing_does_not_grow_with_a_flat_bucket(four, tmp_path
     assert sum(sizes[:-1]) < count * 200
 
 
+def test_the_copy_reads_ahead_like_the_listings(four, run, monkeypatch):
+    """On a large volume, whatever the listing has read has left the cache by then."""
+    read = []
+    monkeypatch.setattr(MinioVolume, "read_ahead", lambda self, bucket, names: read.extend((bucket, n) for n in names))
+    run(four[0], "plain", flags=())
+    copied = read.count(("plain", "sha1"))
+    read.clear()
+    run(four[0], "plain", flags=())
+    assert copied == read.count(("plain", "sha1")) + 1 > 1
+
+
 def test_wrong_drives_and_buckets_are_refused(one, four, run, tmp_path):
     (tmp_path / "old/.minio.sys").mkdir(parents=True)
     (tmp_path / "old/.minio.sys/format.json").write_text(json.dumps({"version": "1", "format": "fs"}))

@@ -143,6 +143,14 @@ class ReleasingPair(Protocol):
 
 
 @runtime_checkable
+class ReadingAheadPair(Protocol):
+    """A BucketPair whose source reads many keys together much faster than one at a time."""
+
+    def read_ahead(self, keys: Iterable[str]) -> Iterator[str]:
+        """Yields the same keys, each shortly after the source has read it."""
+
+
+@runtime_checkable
 class HidingPair(Protocol):
     """A BucketPair whose source may omit keys from its listing."""
 

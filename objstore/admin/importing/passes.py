@@ -11,7 +11,7 @@ from typing import Protocol
 
 from objstore.admin.importing.journal import DESTINATION, SOURCE, ImportJournal
 from objstore.admin.importing.keys import KeyImport
-from objstore.admin.importing.model import BucketPair, HidingPair, ReleasingPair, RestrictingPair
+from objstore.admin.importing.model import BucketPair, HidingPair, ReadingAheadPair, ReleasingPair, RestrictingPair
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.client.errors import ClientError, Stopped
@@ -186,7 +186,8 @@ class ImportPass:
         if isinstance(pair, RestrictingPair):
             reasons += pair.restrict(has_foreign=counts.foreign_keys > 0)
         is_waiting, failures = False, 0
-        keys = takewhile(lambda _: failures < _FAILURES_MAX, journal.work())
+        due = pair.read_ahead(journal.work()) if isinstance(pair, ReadingAheadPair) else journal.work()
+        keys = takewhile(lambda _: failures < _FAILURES_MAX, due)
         for work in (self._released if isinstance(pair, ReleasingPair) else self._copied)(pair, keys, rechecks):
             failures = failures + 1 if work.has_given_up or failures >= _FAILURES_MAX else 0
             if work.is_waiting and may_wait:

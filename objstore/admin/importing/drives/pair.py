@@ -7,14 +7,15 @@ that does not match its ETag is therefore judged by the client's checksum, by pa
 from __future__ import annotations
 
 import base64
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from itertools import accumulate
+from itertools import accumulate, islice
 from typing import Any
 
 from objstore.admin.importing.drives.bodies import DriveVersion, read_body
 from objstore.admin.importing.drives.client import DriveS3
 from objstore.admin.importing.drives.quorum import UNKNOWN
+from objstore.admin.importing.drives.read_ahead import KEYS_AHEAD
 from objstore.admin.importing.drives.volume import VolumeKey
 from objstore.admin.importing.model import ImportRecord, ImportWrite, ObjectContent
 from objstore.admin.importing.s3.pair import S3BucketPair
@@ -53,6 +54,12 @@ class DriveBucketPair(S3BucketPair):
 
     def hidden_keys(self) -> Iterator[str]:
         return iter(())
+
+    def read_ahead(self, keys: Iterable[str]) -> Iterator[str]:
+        left = iter(keys)
+        while batch := list(islice(left, KEYS_AHEAD)):
+            self._source.volume.read_ahead(self.source_name, batch)
+            yield from batch
 
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
         if version.id == UNKNOWN:

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 from objstore.admin.importing.drives.bodies import DriveVersion, ShardPlace, read_body
 from objstore.admin.importing.drives.erasure_sets import ErasureSet, deployment_on, half_of
 from objstore.admin.importing.drives.quorum import agreed_versions, unknown_versions
-from objstore.admin.importing.drives.read_ahead import read_ahead
+from objstore.admin.importing.drives.read_ahead import KEYS_AHEAD, read_ahead
 from objstore.admin.importing.drives.xl_meta import (
     FILE_NAME,
     OLD_FILE_NAME,
@@ -42,7 +42,6 @@ _HEADER_BYTES = 4
 _SYSTEM_OBJECT_BYTES_MAX = 64 << 20
 _HELD_NAMES = 100
 """A folder with more subfolders is read twice, so that the memory of a listing stays bounded."""
-_KEYS_AHEAD = 128
 _ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
 _BROKEN_LINK = "the bucket's folder is a symbolic link whose target is missing"
 _INNER_LINK = "it is a symbolic link, which MinIO does not list either; put the folder itself in its place"
@@ -149,6 +148,10 @@ class MinioVolume:
             return _unreadable(printable, "its name is not UTF-8")
         return VolumeKey(name, list(newest.values()), has_remnant)
 
+    def read_ahead(self, bucket: str, names: Iterable[str]) -> None:
+        """Prepares slow drives for the calls of key() with these names."""
+        read_ahead(list(map(str, self.drives)), [key_folder(bucket, name) for name in names])
+
     def content(self, key: VolumeKey) -> bytes | None:
         """Returns the verified body of one of MinIO's own objects, or None if there is none."""
         if not key.versions:
@@ -170,10 +173,8 @@ class MinioVolume:
     def _walk(self, bucket: str, folder: str) -> Iterator[tuple[str, bool]]:
         """Like _subfolders(), but lets all drives read the metadata of the next keys at the same time."""
         subfolders = self._subfolders(bucket, folder)
-        while batch := list(islice(subfolders, _KEYS_AHEAD)):
-            paths = [_file_name(f"{bucket}/{path}/{FILE_NAME}") for path, is_link in batch if not is_link]
-            drives = list(map(str, self.drives))
-            read_ahead([f"{drive}/{path}" for path in paths for drive in drives])
+        while batch := list(islice(subfolders, KEYS_AHEAD)):
+            self.read_ahead(bucket, [path for path, is_link in batch if not is_link])
             yield from batch
 
     def _subfolders(self, bucket: str, folder: str) -> Iterator[tuple[str, bool]]:
