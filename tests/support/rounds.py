@@ -24,6 +24,7 @@ from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import ServerFile, read_servers
+from objstore.daemon.pass_ import PassScope
 from objstore.daemon.runner import Runner
 from objstore.node import daemons
 from objstore.node.serve import open_log
@@ -171,7 +172,7 @@ class _Worker:
                 if name not in runners:
                     (plan,) = daemons.plans(files, [name])
                     runners[name] = daemons.runner(plan)
-                stream.write(json.dumps(_one_pass(runners[name])) + "\n")
+                stream.write(json.dumps(_one_pass(runners[name], name)) + "\n")
                 stream.flush()
         finally:
             os._exit(1)
@@ -186,8 +187,9 @@ class _Worker:
         return line
 
 
-def _one_pass(runner: Runner[Any]) -> dict[str, object]:
-    report = runner.run_once()
+def _one_pass(runner: Runner[Any], name: str) -> dict[str, object]:
+    # Without is_once, the replicator leaves out a container that has just been written to, for up to five minutes.
+    report = runner.run_once(PassScope(is_once=name == "container-replicator"))
     return {"is_complete": report.is_complete, "jobs": report.job_count, "counts": dict(report.counts)}
 
 
