@@ -176,7 +176,16 @@ def test_the_reaper_empties_and_deletes_a_sharded_container(nodes, split):
         split(path.removeprefix("/v1/"), ["m"])
         world.delete_account()
         assert world.reap()["objects_deleted"] == 3
-        eventually(lambda: world.reap() is not None and world.listings("c") == [404] * 3, "the container is deleted")
+
+        def is_deleted():
+            world.reap()
+            # One replica may accept the deletion before the others know that the shards are empty. Its report to the
+            # account ends the reaper's work, and replication does the rest.
+            for position in range(3):
+                world.containers.replicate(position)
+            return world.listings("c") == [404] * 3
+
+        eventually(is_deleted, "the container is deleted")
         assert {each["HTTP_X_BACKEND_STORAGE_POLICY_INDEX"] for each in nodes.asked("object", "DELETE")} == {"2"}
 
 
