@@ -12,6 +12,8 @@ from tests.support.planting import ACCOUNT, Bucket, Drives, prepared
 from tests.support.store_check import check_store, line_of
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
+REPLICAS = 4
+"""Those of a listing. A quick check reads the rows of one, so it is sure to find only damage that all of them have."""
 COLUMNS = "name, created_at, size, content_type, etag, deleted, storage_policy_index"
 ROWS = f"SELECT {COLUMNS} FROM object ORDER BY name"
 QUOTA = "UPDATE container_info SET metadata = replace(metadata, '\"900000\"', '\"{}\"')"
@@ -28,9 +30,9 @@ def changed(column, value):
 CASES = {
     # The kind of finding, the number of damaged replicas, whether a check without --read-data must find it, the damage.
     "size-once": ("outdated_row", 1, False, changed("size", "size + 8")),
-    "size-everywhere": ("outdated_row", 3, True, changed("size", "size + 8")),
+    "size-everywhere": ("outdated_row", REPLICAS, True, changed("size", "size + 8")),
     "etag-twice": ("outdated_row", 2, False, changed("etag", "'other'")),
-    "etag-encrypted": ("outdated_row", 3, True, changed("etag", "'other'")),
+    "etag-encrypted": ("outdated_row", REPLICAS, True, changed("etag", "'other'")),
     "etag-multipart": ("outdated_row", 1, False, changed("etag", "'other'")),
     "content-type": ("outdated_row", 1, False, changed("content_type", "'text/plaio'")),
     "current-versioned": ("corrupt_copy", 1, True, ["DELETE FROM objstore_current"]),
@@ -43,7 +45,7 @@ CASES = {
 def state_of(drives, name):
     """Returns what each replica has, by leaving out one more replica at a time."""
     queries = ROWS, "SELECT bytes_used, metadata FROM container_stat"
-    found = [[drives.sql(name, query, count=count) for query in queries] for count in (1, 2, 3)]
+    found = [[drives.sql(name, query, count=count) for query in queries] for count in range(1, REPLICAS + 1)]
     return [(rows, size, json.loads(metadata)) for rows, ((size, metadata),) in found]
 
 
@@ -68,6 +70,7 @@ def checked(tmp_path_factory):
                 bucket.upload()
             else:
                 bucket.put(**{"server_side_encryption": "AES256"} if "encrypted" in name else {})
+        assert len(drives.databases("undecided")) == REPLICAS
         for name, (_, count, _, statements) in CASES.items():
             found.before[name] = state_of(drives, name)
             for statement in statements:
@@ -99,4 +102,4 @@ def test_a_setting_without_a_majority_is_reported_and_not_spread(checked):
     assert not finding["is_repairable"]
     assert "x-container-meta-quota-bytes; set it again" in finding["detail"]
     quotas = [metadata["X-Container-Meta-Quota-Bytes"][0] for *_, metadata in checked.now["undecided"]]
-    assert quotas == ["910000", "920000", "900000"]
+    assert quotas == ["910000", "920000", "900000", "900000"]
