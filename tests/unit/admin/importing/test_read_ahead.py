@@ -49,6 +49,10 @@ def test_a_folder_that_is_too_large_to_scan_is_still_read(monkeypatch, drives, r
 
 
 @pytest.mark.parametrize("names", [[], ["bucket/a/0", "bucket/a/0"], ["missing/key", "bucket/a/missing"]])
-def test_whatever_cannot_be_read_is_left_to_the_caller(monkeypatch, drives, names):
+def test_missing_drives_folders_and_files_do_not_stop_the_other_reads(monkeypatch, drives, names):
+    ended, real_read = set(), read_ahead._read
     monkeypatch.setattr(read_ahead, "_SEEK_S", -1.0)
-    assert read_ahead.read_ahead([*drives, f"{drives[0]}-missing"], names) is None
+    monkeypatch.setattr(read_ahead, "_read", lambda folder: (real_read(folder), ended.add(folder)))
+    drives = [f"{drives[0]}-missing", *drives]
+    read_ahead.read_ahead(drives, names)
+    assert ended == {f"{drive}/{name}" for drive in drives for name in names}
