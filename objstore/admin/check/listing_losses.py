@@ -9,7 +9,7 @@ too few    settings and rows          An operator confirms the settings, and a r
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -32,7 +32,7 @@ from objstore.core.snapshots import catalog_of
 from objstore.db import metadata as meta
 from objstore.db.stat_times import NEVER
 from objstore.peers.node_client import Reply
-from objstore.wire.check import CheckOperation, DatabaseSettings, ListedRow
+from objstore.wire.check import CheckOperation, DatabaseDescription, DatabaseSettings, ListedRow
 from objstore.wire.incomplete import NEEDS_NOTHING
 from objstore.wire.seals import ReplicaSeal
 from objstore.wire.sharding import SHARD, encode
@@ -208,6 +208,10 @@ class _DamagedListing:
             why = "its account lists it" if live_row else self._contents()
         if not self.markers and (not why or account.is_deleted):
             return None
+        if not self.markers and "/" not in path and path.startswith(SYSTEM_ACCOUNT):
+            # The first report creates such an account, and it has no settings that could be lost.
+            finding = self._finding(FindingKind.UNLISTED, "its containers have not been reported to it")
+            return replace(finding, repair=self._report_containers)
         if not why and (row is not None or is_shard or account.is_deleted):
             detail = "some drives have lost a listing that is no longer needed"
             return replace(self._finding(FindingKind.DAMAGED_COPY, detail), repair=self._end_markers)
@@ -221,9 +225,7 @@ class _DamagedListing:
             loss = AcceptableLoss("It was empty or deleted. Its name gets 404 instead of 503.", "", self._end_markers)
         finding = self._lost(f"{why}, but no drive has it" if why else "no drive has it", loss)
         # Objects alone prove nothing, because they can be the remains of a bucket that was deleted long ago.
-        # A system account may still wait for the report that creates it, and markers would then make it fail for ever.
-        is_account = "/" not in path and (self.markers or not path.startswith(SYSTEM_ACCOUNT))
-        is_proven = finding.loss is not None and why and (live_row or is_shard or is_account)
+        is_proven = finding.loss is not None and why and (live_row or is_shard or "/" not in path)
         return replace(finding, remember=self._create_markers) if is_proven else finding
 
     def _row_in(self, account: ListingState) -> ListedRow | None:
@@ -237,12 +239,20 @@ class _DamagedListing:
             return "buckets need it" * bool(self.markers and any(missing_claims(self.context, path)))
         if "/" in path:
             return "it has objects" * bool(spool.value("SELECT 1 FROM used_containers WHERE path = ?", path))
-        found = spool.rows("SELECT DISTINCT path FROM replicas WHERE path > ? AND path < ?", f"{path}/", f"{path}0")
-        live = (each for (each,) in found if self.context.scanned(each).is_live)
         # The first container of a system account exists before its report creates the account.
-        changes = (newest.put_timestamp for each in live if (newest := self.context.scanned(each).newest))
         is_certain = self.markers or not path.startswith(SYSTEM_ACCOUNT)
+        changes = (each.put_timestamp for each in self._live_containers())
         return "it has buckets" * any(is_certain or self.context.is_settled(each) for each in changes)
+
+    def _live_containers(self) -> Iterator[DatabaseDescription]:
+        spool, path = self.context.spool, self.listing.path
+        found = spool.rows("SELECT DISTINCT path FROM replicas WHERE path > ? AND path < ?", f"{path}/", f"{path}0")
+        listings = (self.context.scanned(each) for (each,) in found)
+        return (each.newest for each in listings if each.is_live and each.newest is not None)
+
+    def _report_containers(self) -> None:
+        for each in self._live_containers():
+            report_to_account(self.context, each)
 
     def _create_markers(self) -> bool:
         members, datadir = self.context.listings.members(self.listing.path), datadir_of(self._ring)

@@ -404,12 +404,16 @@ def test_a_lost_account_keeps_its_buckets_and_its_deny_policies(make, number, ha
     assert outcome(world.bucket.site.s3(OWNER, "GET", "/")) == ("damaged" if is_witnessed else 200)
 
 
-def test_a_repair_does_not_mark_a_system_account_whose_first_report_is_late(make):
-    world, now = make(1), Timestamp.parse("1700000000")
+@pytest.mark.parametrize("number", [1, 3])
+def test_a_system_account_whose_first_report_is_late_is_not_lost(make, number):
+    world, now = make(number), Timestamp.parse("1700000000")
     queue = world.replicas["container"].broker(A, names=(".queue", "c"))
     assert queue.create(".queue", "c", now, now, 0, {})
+    findings = check_store(world.nodes.directory)["findings"]
+    assert {each["kind"] for each in findings} - {"missing_copy"} == {"unlisted"}, findings
     check_store(world.nodes.directory, repairs=True)
     assert world.database(names=(".queue",)).loss() is Loss.NONE
+    assert check_store(world.nodes.directory)["findings"] == []
 
 
 def test_one_lost_replica_of_an_account_heals(make):
