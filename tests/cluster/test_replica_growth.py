@@ -109,7 +109,8 @@ def test_one_replica_becomes_three_under_load_and_the_founder_is_no_longer_neede
         assert code == 1 and "3 replicas need 3 drives" in output and not advice(founder)
 
         second.start(), third.start()
-        until(lambda: "3 nodes, but keeps only 1 replica" in "".join(advice(third)), "the advice appears", poll_s=1)
+        # The advice waits for the moves to both new nodes, and each move takes a minute.
+        until(lambda: "3 nodes, but keeps only 1 replica" in "".join(advice(third)), "the advice appears", GROWTH_S, 1)
         assert "object ring: 1 to 3 replicas" in done(third, "ring", "replicas", 3, "--yes")
         founder.crash()
         founder.start()
