@@ -15,7 +15,6 @@ import errno
 import fcntl
 import json
 import os
-import tempfile
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -136,15 +135,13 @@ def _is_current(fd: int, path: Path) -> bool:
 
 
 def _replace(path: Path, content: bytes) -> None:
-    fd, temporary = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
-    try:
-        with os.fdopen(fd, "wb") as file:
-            file.write(content)
-            os.fchmod(fd, 0o644)
-        os.replace(temporary, path)
-    except BaseException:
-        os.unlink(temporary)
-        raise
+    """The caller holds the lock, so one name suffices, and the draft of a writer that was killed does not stay."""
+    draft = path.with_name(f".{path.name}.new")
+    draft.unlink(missing_ok=True)
+    with open(draft, "xb") as file:
+        file.write(content)
+        os.fchmod(file.fileno(), 0o644)
+    os.replace(draft, path)
 
 
 def _parsed(content: bytes) -> dict[str, Any]:

@@ -96,7 +96,7 @@ KINDS = (
     FileKind("generation", r"(etc/)?\.generation|etc/\.generation\.files", Scope.NOTHING, 2),
     FileKind("damaged configuration", r"etc\.damaged-\d+/.+", Scope.NOTHING, 0),  # Only damage creates it.
     FileKind("sync record", r"cache/[^/]+/votes-[^/]+", Scope.DRIVE, 2),
-    FileKind("daemon cache", r"cache/[^/]+/([^/]+\.(recon|agreements)|rows-[^/]+)", Scope.NOTHING, 3),
+    FileKind("daemon cache", r"cache/[^/]+/([^/]+\.(recon(\.new)?|agreements)|rows-[^/]+)", Scope.NOTHING, 3),
     # Only the supervisor's processes have these, and test_real_directory.py damages them.
     FileKind("statistics", r"cache/(usage\.db(-\w+)?|requests\.day|records/.+)", Scope.NOTHING, 0),
     FileKind("wake stamp", r"cache/[^/]+/(activity|awake-[^/]+)", Scope.NOTHING, 0),

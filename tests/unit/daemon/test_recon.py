@@ -2,6 +2,8 @@ import errno
 import fcntl
 import json
 import os
+import subprocess
+import sys
 import threading
 
 import pytest
@@ -31,6 +33,17 @@ def test_a_file_with_a_bad_sector_is_replaced(path, monkeypatch):
         patch.setattr(recon.os, "read", fail)
         merge(path, {"b": 2})
     assert read(path) == {"b": 2}
+
+
+def test_writers_that_are_killed_leave_no_file_after_the_next_report(path):
+    program = (
+        "import os, pathlib, sys; from objstore.daemon.recon import merge; "
+        "os.replace = lambda *paths: os._exit(9); merge(pathlib.Path(sys.argv[1]), {'a': 1})"
+    )
+    for _ in range(2):
+        assert subprocess.run([sys.executable, "-c", program, path], check=False).returncode == 9
+    merge(path, {"b": 2})
+    assert list(path.parent.iterdir()) == [path] and read(path) == {"b": 2}
 
 
 def test_an_empty_object_deletes_its_key(path):
