@@ -45,8 +45,8 @@ class ImportDisplay:
         self._foreseen: set[ImportProblem] = set()
 
     def listing(self, bucket: str, count: int) -> None:
-        if self.overall is None and self._is_update_due():
-            self.on_progress("reading the metadata")
+        if self._is_update_due():
+            self.on_progress(self.overall.report(is_listing=True)[1] if self.overall else "reading the metadata")
         if self._is_line_due():
             self._event({"type": "listing", "bucket": bucket, "listed": count}, f"{bucket}: {count} listed so far")
 
