@@ -135,6 +135,7 @@ def _taken_over(
             assert process.poll() is None, container.output[-2000:]
             time.sleep(_POLL_S)
         assert f"Total: {count} copied" in container.output, container.output[-2000:]
+        assert container.output.count("Total: ") == 1, "A request has failed, and the takeover has repeated its pass."
         peak_kib = int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0])
         usage = Usage(time.monotonic() - began_s, tree_cpu_s(process.pid), cpu_s(process.pid), peak_kib)
         yield container, process.pid, usage

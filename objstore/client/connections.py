@@ -6,6 +6,7 @@ import http.client
 import socket
 import ssl
 import threading
+import time
 from contextlib import suppress
 from dataclasses import dataclass
 from urllib.parse import urlsplit
@@ -16,6 +17,10 @@ from objstore.runtime.net.client_tls import client_context
 TIMEOUT_S = 60.0
 """The timeout of each socket operation, not of a whole request."""
 _BLOCK_BYTES = 256 << 10
+RECENT_S = 0.1
+"""A connection that has been idle for less is reused without a check. The pause before a retry is longer."""
+IDLE_MAX_S = 120.0
+"""A firewall may forget an idle connection without telling either end."""
 
 # A response with 90 metadata items and the usual headers exceeds http.client's default limit of 100 headers.
 setattr(http.client, "_MAXHEADERS", 1000)  # noqa: B010 - the type checker does not know this attribute.
@@ -49,7 +54,7 @@ class Connections:
         self._trust = trust
         self._timeout_s = timeout_s
         self._lock = threading.Lock()
-        self._idle: dict[tuple[str, str], list[http.client.HTTPConnection]] = {}
+        self._idle: dict[tuple[str, str], list[tuple[http.client.HTTPConnection, float]]] = {}
         self._in_use: dict[http.client.HTTPConnection, tuple[str, str]] = {}
         self._context: ssl.SSLContext | None = None
         self._is_aborted = False
@@ -64,14 +69,17 @@ class Connections:
             if self._is_aborted:
                 raise Stopped
             idle = self._idle.get(key)
-            connection = idle.pop() if idle else self._create(*key)
+            connection, since_s = idle.pop() if idle else (self._create(*key), 0.0)
             self._in_use[connection] = key
-            return connection
+        idle_s = time.monotonic() - since_s
+        if connection.sock and idle_s >= RECENT_S and (idle_s >= IDLE_MAX_S or not _is_silent(connection.sock)):
+            connection.close()  # The next request connects again.
+        return connection
 
     def keep(self, connection: http.client.HTTPConnection) -> None:
         """Returns a connection to the pool after a complete exchange."""
         with self._lock:
-            self._idle.setdefault(self._in_use.pop(connection), []).append(connection)
+            self._idle.setdefault(self._in_use.pop(connection), []).append((connection, time.monotonic()))
 
     def drop(self, connection: http.client.HTTPConnection) -> None:
         """Closes a connection, which aborts any exchange in progress on it."""
@@ -99,7 +107,7 @@ class Connections:
     def close(self) -> None:
         """Closes the idle connections. Call this when no thread uses the pool any more."""
         for connections in self._idle.values():
-            for connection in connections:
+            for connection, _ in connections:
                 connection.close()
         self._idle.clear()
 
@@ -124,6 +132,20 @@ class _TlsConnection(http.client.HTTPConnection):
         except OSError:
             self.close()  # exchange() would otherwise wait for the response to a request that was never sent.
             raise
+
+
+def _is_silent(sock: socket.socket) -> bool:
+    """Returns whether the peer of an idle connection has neither closed it nor sent anything, such as a 408."""
+    timeout_s = sock.gettimeout()
+    try:
+        sock.settimeout(0)
+        sock.recv(1)
+    except (BlockingIOError, ssl.SSLWantReadError):
+        sock.settimeout(timeout_s)
+        return True
+    except OSError:
+        return False
+    return False
 
 
 def _address(url: str) -> tuple[str, str]:
