@@ -202,9 +202,14 @@ def _rebuild(drive: Path, stdout: TextIO) -> None:
     """Takes the listings from a drive, and waits until the large ones are back. The rate counts from the first."""
     large = {name: size for name, size in _databases(drive).items() if size > LARGE_BYTES}
     (drive / "containers").rename(tempfile.mkdtemp(dir=drive))
-    first = until(lambda: large.keys() & _databases(drive).keys(), "the first file", _TIMEOUT_S, _POLL_S)
+
+    def restored() -> set[str]:
+        """A replica can exist as an empty file before its rows arrive."""
+        return {name for name, size in _databases(drive).items() if name in large and size > LARGE_BYTES}
+
+    first = until(restored, "the first file", _TIMEOUT_S, _POLL_S)
     started = time.perf_counter()
-    until(lambda: large.keys() <= _databases(drive).keys(), "the rebuild", _TIMEOUT_S, _POLL_S)
+    until(lambda: restored() == large.keys(), "the rebuild", _TIMEOUT_S, _POLL_S)
     rate = (sum(large[name] for name in large.keys() - first) >> 20) / (time.perf_counter() - started)
     print(f"{len(large)} databases of {sum(large.values()) >> 20} MiB were rebuilt at {rate:.0f} MiB/s", file=stdout)
 
