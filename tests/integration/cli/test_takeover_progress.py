@@ -14,26 +14,20 @@ from objstore.cli.minio.interim_server import interim_server, tls_context
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.client.transfer.workers import TransferProgress
 from objstore.runtime.net.listen import is_free, listen
+from tests.support.clock import SimClock
 from tests.support.ports import PortBlock
 
 
-class Clock:
-    now_s = 0.0
-
-    def __call__(self):
-        return self.now_s
-
-
 def test_the_time_left_covers_all_buckets_and_ignores_what_an_earlier_run_has_copied():
-    clock = Clock()
-    overall = OverallProgress("moving", {"a": (400, 400 << 20), "b": (600, 600 << 20)}, clock)
+    clock = SimClock(0.0)
+    overall = OverallProgress("moving", {"a": (400, 400 << 20), "b": (600, 600 << 20)}, clock.monotonic)
     progress = TransferProgress(files=200, size_bytes=200 << 20)
     overall.update("a", progress)
     assert overall.report()[1] == "moving: 20 %, 200 of 1000 keys, 200 MiB of 1000 MiB"
-    clock.now_s, progress.files_done = 3.0, 1
+    clock.seconds, progress.files_done = 3.0, 1
     overall.update("a", progress)
     assert overall.report()[0]["seconds_left"] is None  # The first keys are slower than the rest.
-    clock.now_s, progress.files_done, progress.done_bytes = 100.0, 200, 200 << 20
+    clock.seconds, progress.files_done, progress.done_bytes = 100.0, 200, 200 << 20
     overall.update("a", progress)
     assert overall.report()[1] == "moving: 40 %, 400 of 1000 keys, 400 MiB of 1000 MiB, about 5 min left"
     overall.update("a", TransferProgress(files=3))  # The final pass looks at a bucket again.
@@ -47,21 +41,23 @@ def test_the_time_left_covers_all_buckets_and_ignores_what_an_earlier_run_has_co
     ids=["one large", "small first", "two large", "many tiny", "many small"],
 )
 def test_the_time_left_is_close_although_listings_interrupt_the_copies(sizes, listing_count):
-    clock, estimates = Clock(), []
-    overall = OverallProgress("importing", {str(at): (keys, keys * 4096) for at, keys in enumerate(sizes)}, clock)
+    clock, estimates = SimClock(0.0), []
+    overall = OverallProgress(
+        "importing", {str(at): (keys, keys * 4096) for at, keys in enumerate(sizes)}, clock.monotonic
+    )
     for at, keys in enumerate(sizes):
         for planned in (keys, 0)[:listing_count]:
-            clock.now_s += 0.1 + keys * 0.00012
+            clock.seconds += 0.1 + keys * 0.00012
             progress = TransferProgress(files=planned, size_bytes=planned * 4096)
             for done in (*range(1, planned, 2000), planned):
-                clock.now_s += (done - progress.files_done) * 0.0024
+                clock.seconds += (done - progress.files_done) * 0.0024
                 progress.files_done, progress.done_bytes = done, done * 4096
                 overall.update(str(at), progress)
-                estimates.append((clock.now_s, overall.report()[0]["seconds_left"]))
+                estimates.append((clock.seconds, overall.report()[0]["seconds_left"]))
         overall.finish(str(at))
-    errors = [abs(at_s + left_s - clock.now_s) for at_s, left_s in estimates if left_s is not None]
+    errors = [abs(at_s + left_s - clock.seconds) for at_s, left_s in estimates if left_s is not None]
     assert len(errors) > 0.85 * len(estimates)
-    assert max(errors) < 0.06 * clock.now_s
+    assert max(errors) < 0.06 * clock.seconds
 
 
 def test_clients_get_no_outdated_estimate_during_a_listing():
