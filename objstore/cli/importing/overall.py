@@ -14,7 +14,7 @@ _KEY_BYTES = 256 << 10
 _MEASURED_S, _MEASURED_SHARE = 30.0, 0.1
 """There is no estimate before this time of copying or this share of the work, because the start is slower."""
 _BUCKET_KEYS = 1000
-"""A bucket's settings take about as long as a listing of this many keys."""
+"""A bucket's settings count as a listing of this many keys. The weight is a guess, and affects only the estimate."""
 
 
 class OverallProgress:
