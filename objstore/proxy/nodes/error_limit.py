@@ -18,6 +18,9 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 
 _Key = tuple[str, int, str]
+_TOGETHER_S = 0.25
+"""Timeouts within this time count as one error. A healthy hard disk sometimes pauses for a second, and all requests
+that wait for it then time out. Skipping it would leave the writes of a whole interval without one of their replicas."""
 
 
 class ErrorLimiter:
@@ -29,12 +32,14 @@ class ErrorLimiter:
         self._errors: dict[_Key, tuple[int, float]] = {}
         self._full_until: dict[_Key, float] = {}
 
-    def record(self, node: ReplicaLocation) -> bool:
+    def record(self, node: ReplicaLocation, *, is_timeout: bool = False) -> bool:
         """Counts an error. Returns True if the drive has just become error-limited."""
         count, last = self._errors.get(_key(node), (0, 0.0))
         now = self._clock.monotonic()
         if count and now - last > self._interval_s:
             count = 0
+        if count and is_timeout and now - last < _TOGETHER_S:
+            return False
         self._errors[_key(node)] = (count + 1, now)
         return count == self._limit
 

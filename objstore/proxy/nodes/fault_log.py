@@ -23,9 +23,10 @@ class FaultLog:
     def failed(self, node: ReplicaLocation, error: PeerError) -> None:
         """Records a failed connection or a timeout."""
         self._logger.warning("backend request failed: device=%s reason=%r", _where(node), str(error))
-        if self._errors.record(node):
+        is_timeout = isinstance(error, (PeerTimedOut, ConnectTimedOut))
+        if self._errors.record(node, is_timeout=is_timeout):
             self._logger.error("drive is error-limited after too many errors: device=%s", _where(node))
-        if isinstance(error, (PeerTimedOut, ConnectTimedOut)):
+        if is_timeout:
             self.silent(node)
 
     def outdated_ring(self, node: ReplicaLocation) -> None:

@@ -3,6 +3,7 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.ring.model import ReplicaLocation
 from tests.support.clock import SimClock
@@ -68,6 +69,27 @@ def test_other_servers_of_a_frozen_machine_are_left_alone_and_those_of_others_ar
     errors.note_timeout(NODE)
     assert errors.is_limited(same)
     assert not errors.is_limited(OTHER)
+
+
+@pytest.mark.parametrize(
+    ("error", "lasts_s", "is_limited"),
+    [
+        (PeerTimedOut, 0.0, False),
+        (PeerTimedOut, 1.5, False),
+        (ConnectTimedOut, 1.5, False),
+        (PeerTimedOut, 3.0, True),
+        (PeerError, 0.0, True),
+    ],
+)
+def test_the_timeouts_of_a_short_pause_do_not_exclude_a_busy_drive(clock, error, lasts_s, is_limited):
+    frozen = Frozen()
+    errors = limiter(10, 60.0, clock, frozen)
+    faults = FaultLog(errors, logging.getLogger("test"))
+    for _ in range(200):
+        faults.failed(NODE, error("no response"))
+        clock.advance(lasts_s / 200)
+    frozen.thaw()
+    assert errors.is_limited(NODE) == is_limited
 
 
 def test_a_server_that_is_asked_too_much_is_not_at_fault(errors, caplog):
