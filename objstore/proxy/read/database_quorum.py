@@ -117,16 +117,19 @@ class DatabaseQuorumRead:
     def _collect_responses(self) -> None:
         """Collects responses until a majority has reported digests and one replica has served the request.
 
-        If none of them has the database, all members are queried, because the ring may just have moved it.
+        If none of them has the database, all members are queried, because the ring may just have moved it. If a
+        majority has reported without the first choice, whose drive may hang, one of them gets the request too.
         """
-        calls = self._calls
+        calls, is_hedged = self._calls, False
         while not self.is_unknown:
             for exchange in calls.wait():
                 self._record(exchange)
             counted = self._counted()
-            is_enough = self._is_majority(counted) and self._first is not None
-            if is_enough and any(digest != NO_DATABASE for digest in counted.values()):
-                return
+            if self._is_majority(counted) and any(digest != NO_DATABASE for digest in counted.values()):
+                if self._first is not None:
+                    return
+                if calls.active and not is_hedged:
+                    is_hedged = self._resend_request()
             if not calls.active and not calls.send_next(calls.how_new if self._first else calls.request):
                 if self._first is not None or not self._resend_request():
                     return
@@ -148,11 +151,12 @@ class DatabaseQuorumRead:
             self.voters.record(exchange.node, exchange.head.headers)
             if exchange.request is calls.request and self._first is None:
                 self._first = exchange
+                calls.withdraw(calls.request)  # A late response must not pass for the one after a repair.
             else:
                 calls.let_go(exchange)
 
     def _resend_request(self) -> bool:
-        """Sends the request to a replica that has reported its digest, after the first choice has failed."""
+        """Sends the request to a replica that has reported its digest, if the first choice is late or has failed."""
         calls = self._calls
         return any(calls.send(calls.nodes[primary], calls.request) for primary in self._digests)
 

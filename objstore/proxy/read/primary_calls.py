@@ -226,6 +226,13 @@ class PrimaryCalls:
         self.let_go(exchange)
         return repaired
 
+    def withdraw(self, request: BackendRequest) -> None:
+        """Abandons the active exchanges with this request. Their members are queried again if the read needs them."""
+        for exchange in [each for each in self.active if each.request is request]:
+            self.active.remove(exchange)
+            exchange.discard()
+            self._waiting.append(exchange.node)
+
     def close(self) -> None:
         for exchange in self.active:
             exchange.discard()

@@ -87,6 +87,45 @@ def test_a_listing_waits_for_the_rows_of_the_only_replica_if_its_writer_is_busy(
         assert not [header for header in (*response.headers, *proxy.head(path).headers) if "digest" in header]
 
 
+@pytest.mark.parametrize(("method", "path"), [("GET", CONTAINER), ("HEAD", CONTAINER), ("GET", "/v1/AUTH_a")])
+def test_a_read_does_not_wait_for_a_hung_drive_of_a_responsive_server(strong_nodes, machines, method, path):
+    proxy, hung, released = strong_nodes.proxy(node_timeout="600"), [], green.Future()
+
+    def hangs_once(kind, node, environ):
+        if environ["REQUEST_METHOD"] == method and environ["PATH_INFO"].endswith(path[3:]) and not hung:
+            hung.append(node)
+            released.wait()
+
+    assert proxy.put(f"{CONTAINER}/o", body=b"a").status == 201
+    strong_nodes.refuses, statuses = hangs_once, []
+    reader = green.spawn(lambda: statuses.append(proxy.request(method, path).status))
+    try:
+        eventually(lambda: statuses, "the other replicas have served the read")
+    finally:
+        released.set(True)
+        reader.join()
+    assert hung and statuses[0] in (200, 204)
+
+
+def test_a_late_listing_does_not_replace_the_one_after_a_repair(strong_nodes, machines, primaries):
+    proxy, listed, repaired = strong_nodes.proxy(node_timeout="600"), [], green.Future()
+    for number, missing in enumerate(primaries):
+        with Away(strong_nodes, missing, "containers"):
+            assert proxy.put(f"{CONTAINER}/o{number}", body=b"a").status == 201
+
+    def delays(kind, node, environ):
+        if (kind, environ["REQUEST_METHOD"]) == ("container", "GET"):
+            listed.append(node)
+            if len(listed) == 1:
+                repaired.wait()
+            elif len(listed) == 3:
+                repaired.set(True)
+                green.sleep(0.1)  # The first replica, which lacks a row, responds before this one.
+
+    strong_nodes.refuses = delays
+    assert names(proxy) == ["o0", "o1", "o2"] and len(listed) == 3
+
+
 @pytest.mark.long
 def test_a_replica_without_the_container_hides_nothing(strong_nodes, machines, primaries):
     with Away(strong_nodes, primaries[0], "containers"):
