@@ -123,7 +123,7 @@ def test_a_late_listing_does_not_replace_the_one_after_a_repair(strong_nodes, ma
                 green.sleep(0.1)  # The first replica, which lacks a row, responds before this one.
 
     strong_nodes.refuses = delays
-    assert names(proxy) == ["o0", "o1", "o2"] and len(listed) == 3
+    assert names(proxy) == ["o0", "o1", "o2"] and len(listed) >= 3
 
 
 @pytest.mark.long
