@@ -1,5 +1,6 @@
 """Idle buckets cost no requests of their own, and every kind of change ends their rest."""
 
+import gc
 from dataclasses import replace
 
 import pytest
@@ -148,8 +149,17 @@ def test_the_recovery_point_of_a_resting_flow_is_stored(world):
     assert world.replication.state.snapshot(copier.flow).progress[0].sent_count == 1
 
 
+@pytest.fixture
+def collected_garbage():
+    """A green thread that is killed during a request leaves its connections to the garbage collector, whose warning
+    would otherwise fail a later test."""
+    yield
+    gc.collect()
+
+
 @pytest.mark.long
-def test_the_green_threads_end_during_a_rest_and_send_the_next_change(world, own_nodes):
+@pytest.mark.filterwarnings("ignore:unclosed <socket:ResourceWarning")
+def test_the_green_threads_end_during_a_rest_and_send_the_next_change(collected_garbage, world, own_nodes):
     replicate_new_bucket(world)
     settings = world.new_daemon("n0", poll_interval=0.5, takeover_time=3600).context.settings
     daemon = CopierNode("n0", settings, world.client, lambda *_: world.target, world)
