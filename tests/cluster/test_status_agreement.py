@@ -117,7 +117,7 @@ def test_a_replaced_drive_with_the_only_replicas_is_a_loss_until_it_is_accepted(
         assert cluster.request("PUT", "/box")[0] == 201
         for number in range(40):
             assert cluster.request("PUT", f"/box/{number}", b"x")[0] == 201
-        until(lambda: all(any(each.glob("*/votes/objects")) for each in points), "the drives have a sync state")
+        until(lambda: len(list(root.glob("cache/*/votes-*-objects"))) == 2, "the node has records of both drives")
         cluster.stop()
         for each in (replaced := points[1] / "objstore-data").iterdir():
             if each.name.startswith(("objects", "packed")):  # The databases stay, whichever drive has them.
