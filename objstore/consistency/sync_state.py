@@ -260,11 +260,14 @@ class SyncStateStore:
 
 
 def distrust(fs: Fs, memory: Path, drive: str, datadirs: Iterable[str]) -> None:
-    """Makes an absent drive stale, whichever drive later takes its place, with records that name no file. Raises
-    OSError."""
+    """Makes an absent drive stale, whichever drive later takes its place, with records that name no file.
+
+    An existing record is kept, because it still recognizes the drive if that returns. Raises OSError.
+    """
     fs.make_directories(str(memory))
     for datadir in datadirs:
-        fs.replace_file(f"{memory}/{DIRECTORY}-{drive}-{datadir}", b"")
+        if not os.path.exists(path := f"{memory}/{DIRECTORY}-{drive}-{datadir}"):
+            fs.replace_file(path, b"")
 
 
 def share_records(fs: Fs, old: tuple[Path, str], new: tuple[Path, str], datadirs: Iterable[str]) -> None:

@@ -185,7 +185,7 @@ class DriveKeeper:
             mount_check = any(server.settings.mount_check for server in node.servers)
             for path in node.paths:
                 recorder = HardwareRecorder(path, caches.get(node.name, directory.cache(node.name)))
-                self._drives[path] = partial(_is_usable, path, mount_check, guards, recorder)
+                self._drives[path] = partial(_is_usable, directory, path, mount_check, guards, recorder)
         self._signature, self._writer = signature, writer
         return writer
 
@@ -208,8 +208,10 @@ def _require_usable(directory: ClusterDirectory) -> None:
         raise NotCopied(problems[0])
 
 
-def _is_usable(drive: Path, mount_check: bool, guards: list[DriveGuard], recorder: HardwareRecorder) -> bool:
-    if adopt_replacement(drive):
+def _is_usable(
+    directory: ClusterDirectory, drive: Path, mount_check: bool, guards: list[DriveGuard], recorder: HardwareRecorder
+) -> bool:
+    if adopt_replacement(drive, directory):
         _log.info("device=%s: an empty file system is mounted in the drive's place, and will be filled", drive.name)
     is_present = is_mounted(drive) if mount_check else drive.is_dir()
     is_usable = is_present and not any(guard.problem(drive.name) for guard in guards)

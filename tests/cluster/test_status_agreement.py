@@ -13,6 +13,7 @@ import pytest
 from objstore.cluster.health import availability
 from objstore.cluster.status import late_probes
 from objstore.consistency.sync_state import mark_stale
+from objstore.node.drive_keeper import DriveKeeper
 from objstore.runtime.disk.fs import Fs
 from tests.support.certificates import make_authority
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
@@ -130,6 +131,34 @@ def test_a_replaced_drive_with_the_only_replicas_is_a_loss_until_it_is_accepted(
         assert objstore("check", root, "--accept-loss", "--yes")[0] == 0
         until(lambda: status(cluster)[0] != 1, "the loss is accepted")
         assert statuses() == {200, 404}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("how", ["at a start", "while it runs", "by command"])
+def test_a_drive_that_is_replaced_before_the_first_replication_pass_is_a_loss_too(tmp_path, how):
+    with ExitStack() as stack:
+        points = [stack.enter_context(Mount(tmp_path, tmp_path / name, "tmpfs", 256 << 20)).point for name in "abc"]
+        options = ["--drives", *points]
+        cluster = stack.enter_context(closing(Cluster(tmp_path / "c1", nodes=1, replicas=1, options=options)))
+        root = cluster.init().start("--no-daemons").directory.root
+        assert cluster.request("PUT", "/box")[0] == 201
+        for number in range(60):
+            assert cluster.request("PUT", f"/box/{number}", b"x")[0] == 201
+        assert not list(root.glob("cache/*/votes-*-objects"))
+        until(lambda: any(list(each.glob("*/containers/**/*.db")) for each in points), "the bucket has its database")
+        data = next(each / "objstore-data" for each in points if not list(each.glob("*/[ac]*s/*/*/*/*.db")))
+        if how != "while it runs":
+            cluster.stop()
+        data.rename(data.with_name("failed"))
+        if how == "by command":
+            assert objstore("drive", "replace", root, "n1", data.parent.name)[0] == 0
+        elif how == "while it runs":
+            keeper = DriveKeeper(cluster.directory)  # A cluster without daemons does not run it.
+            until(lambda: not keeper.run_pass(PATIENCE_S) and data.is_dir(), "the empty drive is in use")
+            cluster.stop()
+        cluster.start()
+        until(lambda: "objstore check" in status(cluster)[1], "the loss is reported")
+        assert {cluster.request("GET", f"/box/{number}")[0] for number in range(60)} == {200, 503}
 
 
 @pytest.mark.long

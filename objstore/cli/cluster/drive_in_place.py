@@ -57,6 +57,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             raise CommandError(refusal, code=FAILED)
         if is_new and not arguments.plan:
             linked_drives.create(data.parent, Fs())
+            linked_drives.record_absence(directory, node.name, drive.name, Fs())
             linked_drives.create_stale(data, Fs())
             words = ("drive", "replace", node.name, drive.name)
             journal.note(directory, journal.current_author(terminal.environ), *words)

@@ -21,9 +21,9 @@ from objstore.cluster.local.servers import PROXY_NODE, ServerFile, recon_directo
 from objstore.cluster.recovery.survey import FoundDrive
 from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.setup.ini_defaults import set_defaults
+from objstore.cluster.setup.linked_drives import record_absence
 from objstore.cluster.state import members
-from objstore.config.cluster import Cluster, load_cluster
-from objstore.consistency.sync_state import distrust
+from objstore.config.cluster import load_cluster
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.identity import cluster_id
@@ -132,7 +132,8 @@ def place_drives(
         absent = [name for name in node.drives if name not in present and name not in moved]
         # The directory has been lost if its drives have labels but it has no cache.
         if (present or moved) and not recon_directories(directory)[node.name].is_dir():
-            _distrust(directory, cluster, node, absent, fs)
+            for name in absent:
+                record_absence(directory, node.name, name, fs)
             if len(nodes) == 1:
                 moved |= _replacements(node, absent, [found[path] for path in given], found)
         if moved:
@@ -203,13 +204,6 @@ def _configure(node: NodePlaces, root: str, is_mounted: bool, links: Path | None
     for server in node.servers:
         devices = root if links is None else f"%(here)s/{os.path.relpath(links, server.ini.here)}"
         set_defaults(server.ini.path, {"devices": devices, "mount_check": "yes" if is_mounted else "no"})
-
-
-def _distrust(directory: ClusterDirectory, cluster: Cluster, node: NodePlaces, names: Sequence[str], fs: Fs) -> None:
-    """Makes whatever is later found in the place of these drives stale, since the lost cache cannot recognize them."""
-    datadirs = ["accounts", "containers", *(policy.directory("objects") for policy in cluster.policies)]
-    for name in names:
-        distrust(fs, recon_directories(directory)[node.name], name, datadirs)
 
 
 def _shown(drive: FoundDrive) -> Path:

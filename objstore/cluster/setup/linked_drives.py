@@ -16,9 +16,12 @@ from itertools import count
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data
 from objstore.cluster.setup.init import InitError, check_directory
-from objstore.consistency.sync_state import mark_stale
+from objstore.config.cluster import load_cluster
+from objstore.config.errors import ConfigError
+from objstore.consistency.sync_state import distrust, mark_stale
 from objstore.core.hashing import HashSecrets
 from objstore.runtime.disk.devices import LINKED_DATA, is_safe_name
 from objstore.runtime.disk.fs import Fs
@@ -83,20 +86,35 @@ def adopt_replacements(directory: ClusterDirectory) -> None:
     A drive for which this fails stays missing, which the cluster tolerates and the status reports.
     """
     for link in links(directory):
-        adopt_replacement(link)
+        adopt_replacement(link, directory)
 
 
-def adopt_replacement(link: Path) -> bool:
-    """Does the same for one drive, and returns whether it was replaced. Other paths than links are left alone."""
-    with suppress(OSError):
+def adopt_replacement(link: Path, directory: ClusterDirectory | None = None) -> bool:
+    """Does the same for one drive, and returns whether it was replaced. Other paths than links are left alone.
+
+    directory: The directory that has the link, and that records the old drive's absence.
+    """
+    with suppress(ConfigError, OSError):
         data = link.readlink()
         mount_point = data.parent.parent if data.parent.name == OWN_FOLDER else data.parent
         is_empty = data.name == LINKED_DATA and os.path.ismount(mount_point) and not os.path.lexists(data)
         if is_empty and not minio_refusal(mount_point):
+            if directory is not None:
+                record_absence(directory, link.parent.name, link.name, Fs())
             Fs().make_directories(str(data.parent))
             create_stale(data, Fs())
             return True
     return False
+
+
+def record_absence(directory: ClusterDirectory, node: str, drive: str, fs: Fs) -> None:
+    """Lets a node tell the next drive in this place from an added one, even if it has no record of the old drive.
+
+    It has none before the first pass of its replicators, or after the loss of its cache. Raises ConfigError or OSError.
+    """
+    policies = load_cluster(directory.etc).policies
+    datadirs = ["accounts", "containers", *(policy.directory("objects") for policy in policies)]
+    distrust(fs, recon_directories(directory).get(node, directory.cache(node)), drive, datadirs)
 
 
 def create_stale(data: Path, fs: Fs) -> None:
