@@ -35,6 +35,7 @@ from pathlib import Path
 
 from objstore.core.errors import LockTimeout
 from objstore.core.part_power import overlapping, partition_at
+from objstore.ring.identity import drive_label
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
 
@@ -206,9 +207,18 @@ class SyncStateStore:
         return ballot
 
     def is_replacement(self, drive: str) -> bool:
-        """Returns whether a new drive has taken the place of a tracked one. That lasts until the next write()."""
-        is_new = os.access(f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}", os.F_OK)
-        return is_new and not os.path.lexists(self._path(drive)) and self._recorded(drive) is not None
+        """Returns whether a new drive has taken the place of a tracked one, until the next write(). Raises OSError."""
+        if os.path.lexists(self._path(drive)) or self._recorded(drive) is None:
+            return False
+        return os.access(f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}", os.F_OK) or not self._predates_record(drive)
+
+    def _predates_record(self, drive: str) -> bool:
+        """Returns whether the drive was labelled before the record was written, and so has lost only its sync state."""
+        try:
+            labelled_ns = os.stat(f"{self._drives}/{drive}/{drive_label.DIRECTORY}").st_mtime_ns
+        except FileNotFoundError:
+            return False
+        return labelled_ns <= os.stat(self._record_path(drive)).st_mtime_ns
 
     def lacks_record(self, drive: str) -> bool:
         """Returns whether the state must be written again, because the loss of its file would go unnoticed."""

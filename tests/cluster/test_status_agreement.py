@@ -162,6 +162,33 @@ def test_a_drive_that_is_replaced_before_the_first_replication_pass_is_a_loss_to
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("removed", ["everything", "the sync state"])
+def test_an_empty_drive_that_nobody_has_announced_is_a_loss_but_a_missing_sync_state_is_none(tmp_path, removed):
+    with closing(Cluster(tmp_path / "c", nodes=3, replicas=1)) as cluster:
+        root = cluster.start().directory.root
+        assert cluster.request("PUT", "/box")[0] == 201
+        for number in range(60):
+            assert cluster.request("PUT", f"/box/{number}", b"x")[0] == 201
+        until(lambda: len(list(root.glob("cache/*/votes-*-objects"))) == 3, "the nodes have records of their drives")
+        until(lambda: list(root.glob("nodes/*/*/containers/**/*.db")), "the bucket has its database")
+        cluster.stop()
+        drive = next(each for each in root.glob("nodes/*/*") if not list(each.glob("[ac]*s/*/*/*/*.db")))
+        if removed == "everything":
+            shutil.rmtree(drive)
+            drive.mkdir()
+        else:
+            (drive / "votes/objects").unlink()
+        cluster.start()
+        until((drive / "votes/objects").exists, "the replicator has visited the drive")
+        if removed == "everything":
+            until(lambda: "objstore check" in status(cluster)[1], "the loss is reported")
+            assert {cluster.request("GET", f"/box/{number}")[0] for number in range(60)} == {200, 503}
+        else:
+            until(lambda: not reasons(cluster), "the drive is in sync")
+            assert {cluster.request("GET", f"/box/{number}")[0] for number in range(70)} == {200, 404}
+
+
+@pytest.mark.long
 def test_a_change_has_one_figure_and_is_no_problem(tmp_path):
     with closing(Cluster(tmp_path / "c", nodes=3).init()) as cluster:
         root = cluster.directory.root

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from objstore.consistency.sync_state import NONE, REMEMBERED_S, SyncState, SyncStateStore, mark_stale
+from objstore.consistency.sync_state import NONE, REMEMBERED_S, SyncState, SyncStateStore, distrust, mark_stale
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
 
@@ -183,3 +183,33 @@ def test_a_drive_stays_in_sync_while_its_state_is_written(drive, before):
     assert seen and all(seen)
     emptied(drive)
     assert drive.has() == []
+
+
+@pytest.mark.parametrize(
+    ("labelled_s", "has_state", "is_announced", "expected"),
+    [
+        (None, False, False, True),
+        (60, False, False, True),
+        (-60, False, True, True),
+        (-60, False, False, False),
+        (60, True, False, False),
+    ],
+    ids=["blank", "blank, and labelled since", "announced", "without its sync state", "labelled for a new policy"],
+)
+def test_a_replacement_is_told_from_a_drive_that_lost_its_state(drive, labelled_s, has_state, is_announced, expected):
+    record = drive.memory / "votes-d1-objects"
+    if not has_state:
+        emptied(drive)
+    if is_announced:
+        mark_stale(Fs(), drive.path)
+    if labelled_s is not None:
+        (drive.path / "identity").mkdir()
+        os.utime(drive.path / "identity", (0, record.stat().st_mtime + labelled_s))
+    assert drive.votes().is_replacement("d1") == expected
+    record.unlink()
+    assert not drive.votes().is_replacement("d1")
+
+
+def test_a_drive_that_returns_after_its_absence_was_recorded_is_still_in_sync(drive):
+    distrust(Fs(), drive.memory, "d1", ["objects", "containers"])
+    assert drive.has() == [0, 3] and drive.has(drive.votes("containers")) == []
