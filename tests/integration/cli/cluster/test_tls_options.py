@@ -92,4 +92,5 @@ def test_doctor_ends_with_the_warning_about_a_console_on_http(tmp_path, authorit
     assert "warning: tls: the proxy uses HTTPS, but the console uses plain HTTP" in output
     assert "warning: clock: the clock is not synchronized" in output
     assert "no problems found" not in output
-    assert output.endswith("\n2 warnings\n") == (code == 0)
+    count = 2 + output.count("warning: rsync: ")  # The machine need not have rsync.
+    assert output.endswith(f"\n{count} warnings\n") == (code == 0)
