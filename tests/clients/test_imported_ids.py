@@ -10,7 +10,7 @@ import pytest
 from objstore.admin.reports.stored_totals import local_drives
 from objstore.db.connection import connect
 from tests.clients.tools import python_with
-from tests.support.cluster import PATIENCE_S
+from tests.support.cluster import PATIENCE_S, until
 from tests.support.importing import KEY, NEW, Importer, import_cluster, ok, s3_client
 from tests.support.minio_drives import FOUR, ONE, Volume
 from tests.support.minio_start import Container
@@ -57,7 +57,7 @@ def test_after_an_import_and_the_repair_of_a_row(source, tmp_path):
         assert "version ids" not in run.notices
         assert run.rehearsed("backups", "vault") == {"unchanged": 6}
         assert boto3(cluster.address, NEW, "show", ids) == expected["show"]
-        assert problems_in(check_store(cluster.directory.etc)) == []
+        until(lambda: not problems_in(check_store(cluster.directory.etc)), "the new containers have been reported")
 
         remove_from_rows(cluster, first)
         assert s3_client(cluster.address, NEW).get(f"/backups/db/dump%20%C3%A9?versionId={first}").status == 404
