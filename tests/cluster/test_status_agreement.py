@@ -151,12 +151,14 @@ def test_a_drive_that_is_replaced_before_the_first_replication_pass_is_a_loss_to
             cluster.stop()
         data.rename(data.with_name("failed"))
         if how == "by command":
-            assert objstore("drive", "replace", root, "n1", data.parent.name)[0] == 0
+            code, output, _ = objstore("drive", "replace", root, "n1", data.parent.name)
+            assert code == 0 and "only replica on the old drive is lost" in output
         elif how == "while it runs":
             keeper = DriveKeeper(cluster.directory)  # A cluster without daemons does not run it.
             until(lambda: not keeper.run_pass(PATIENCE_S) and data.is_dir(), "the empty drive is in use")
             cluster.stop()
-        cluster.start()
+        output = cluster.start().output()
+        assert ("and replaces it" in output) == (how == "at a start") and "drives not found" not in output
         until(lambda: "objstore check" in status(cluster)[1], "the loss is reported")
         assert {cluster.request("GET", f"/box/{number}")[0] for number in range(60)} == {200, 503}
 

@@ -64,7 +64,7 @@ def unidentified_finding(context: CheckContext, markers: Mapping[int, Sequence[D
     if not any(_unvouched(context, policy, markers.get(policy.index, ())) for policy in policies):
         detail = "the drive has lost a part of its log, and the backfill restores it from the others"
         return CheckFinding(FindingKind.DAMAGED_COPY, _SUBJECT, detail, labels, has_marker=True)
-    detail = "the drive has lost a part of its log, and the listings cannot show all that was in it"
+    detail = "the drive was replaced or has lost a part of its log, and the listings cannot show all that was in it"
     if context.drives.silent or context.options.bucket:
         return CheckFinding(FindingKind.UNREACHABLE, _SUBJECT, detail, labels, has_marker=True)
     text = (

@@ -61,12 +61,14 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             linked_drives.create_stale(data, Fs())
             words = ("drive", "replace", node.name, drive.name)
             journal.note(directory, journal.current_author(terminal.environ), *words)
+        has_single_replicas = any(ring.replica_count < 2 for ring in RingAdmin(directory).rings.values())
         if problem := drive_problem(inspecting_guards(node.servers), drive.name):
             raise CommandError(problem, code=FAILED)
     name, place = f"{node.name}/{drive.name}", _place(data)
     text = f"{name} is already in use at {place}; to move it to another drive, name that as NEW"
     if is_new:
         text = f"replication {'would' if arguments.plan else 'will'} fill the new {name} at {place}"
+        text += "; data that had its only replica on the old drive is lost" * has_single_replicas
     terminal.say(json.dumps({"applied": is_new and not arguments.plan, "message": text}) if arguments.json else text)
     return OK
 

@@ -23,6 +23,7 @@ from objstore.cluster.recovery.restore import WrongSecret
 from objstore.cluster.recovery.sealed_copy import SealingSecret
 from objstore.cluster.recovery.survey import FoundDrive, survey
 from objstore.cluster.setup.init import InitError, check_directory
+from objstore.cluster.setup.linked_drives import has_replacement
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.node.drive_keeper import directory_secrets, repair_files
@@ -228,7 +229,11 @@ def _move(
             f"{directory.nodes} does not lead to any drive; name the drives, in any order: objstore up "
             f"{shlex.quote(str(directory.root))} --drives PATH ..."
         )
-    if absent := drive_places.absent_drives(nodes, given, found, needs_label=is_restored):
+    absent = drive_places.absent_drives(nodes, given, found, needs_label=is_restored)
+    for name in [each for each in absent if not is_restored and has_replacement(directory.nodes / each)]:
+        absent.remove(name)
+        terminal.report_problem(f"warning: an empty file system is mounted in the place of {name}, and replaces it")
+    if absent:
         terminal.report_problem(
             f"warning: drives not found: {', '.join(absent)}; mount them, or name their paths with --drives"
             + ("; they may have a newer configuration, so change nothing until they are back" if is_restored else "")

@@ -95,15 +95,23 @@ def adopt_replacement(link: Path, directory: ClusterDirectory | None = None) -> 
     directory: The directory that has the link, and that records the old drive's absence.
     """
     with suppress(ConfigError, OSError):
-        data = link.readlink()
-        mount_point = data.parent.parent if data.parent.name == OWN_FOLDER else data.parent
-        is_empty = data.name == LINKED_DATA and os.path.ismount(mount_point) and not os.path.lexists(data)
-        if is_empty and not minio_refusal(mount_point):
+        if has_replacement(link):
+            data = link.readlink()
             if directory is not None:
                 record_absence(directory, link.parent.name, link.name, Fs())
             Fs().make_directories(str(data.parent))
             create_stale(data, Fs())
             return True
+    return False
+
+
+def has_replacement(link: Path) -> bool:
+    """Returns whether an empty file system is mounted in the place of a linked drive."""
+    with suppress(OSError):
+        data = link.readlink()
+        mount_point = data.parent.parent if data.parent.name == OWN_FOLDER else data.parent
+        is_empty = data.name == LINKED_DATA and os.path.ismount(mount_point) and not os.path.lexists(data)
+        return is_empty and not minio_refusal(mount_point)
     return False
 
 

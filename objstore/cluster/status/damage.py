@@ -11,6 +11,7 @@ from objstore.core.names import quoted
 from objstore.core.policy import Policies
 from objstore.ring.model import Ring
 from objstore.runtime.disk.damage_census import MARKED_COUNTED, kind_of_datadir
+from objstore.storage.losses import UNKNOWN_HASH
 
 _NOUNS = {"account": "account listing", "container": "bucket listing", "object": "object"}
 _BUCKETS_NAMED = 3
@@ -32,8 +33,10 @@ def damage_problems(facts: ClusterSnapshot, losses: Mapping[str, int]) -> Iterat
         is_at_risk = any(drive_counts[each] >= facts.spare_copies.get(each[0], 0) for each in disk.damaged)
         severity = ClusterHealth.DATA_AT_RISK if is_at_risk else ClusterHealth.DEGRADED
         counts = Counter(_NOUNS.get(kind_of_datadir(datadir), "item") for datadir, _ in disk.damaged)
-        text = f"drive {disk.node}/{disk.device} has damaged or lost its copy of "
-        text += " and ".join(_counted(count, noun) for noun, count in sorted(counts.items()))
+        amounts = {noun: _counted(count, noun) for noun, count in sorted(counts.items())}
+        if any(hash_hex == UNKNOWN_HASH for _, hash_hex in disk.damaged):
+            amounts["object"] = "an unknown number of objects"
+        text = f"drive {disk.node}/{disk.device} has damaged or lost its copy of {' and '.join(amounts.values())}"
         yield HealthProblem(severity, "damaged", disk.node, text + "; no spare copy is left" * is_at_risk)
     for node, count in facts.others.damaged.items():
         text = f"node {node} knows of {_counted(count, 'damaged or lost item')}"

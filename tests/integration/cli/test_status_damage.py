@@ -21,6 +21,7 @@ from objstore.cluster.strict_json import Fields
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.losses import UNIDENTIFIED, UNKNOWN_HASH
 from tests.integration.cli.test_status_facts import directory, processes  # noqa: F401
 
 HASH = "a" * 32
@@ -50,6 +51,11 @@ def test_markers_name_the_drive_and_the_next_command_and_become_a_risk_without_a
     assert step_for(found, "/srv/c").endswith("objstore check --cluster /srv/c --repair")
     mark(cluster, "n3")
     assert [each.severity for each in problems(cluster)] == [ClusterHealth.DATA_AT_RISK] * 2
+
+
+def test_writes_that_a_drive_cannot_identify_are_not_counted_as_one_object(cluster):
+    DamageMarkers(Fs(), str(cluster.nodes / "n2" / "d1"), "objects").add(UNKNOWN_HASH, [UNIDENTIFIED])
+    assert problems(cluster)[0].text == "drive n2/d1 has damaged or lost its copy of an unknown number of objects"
 
 
 def test_the_advice_to_clear_the_quarantine_waits_for_the_repair(cluster):
