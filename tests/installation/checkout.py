@@ -1,11 +1,11 @@
-"""Copies of this checkout, whose files and environments a test may change, and the installed Python versions."""
+"""Copies of this checkout, whose files and environments a test may change."""
 
 from __future__ import annotations
 
 import os
 import shutil
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
@@ -44,17 +44,3 @@ def run(*command: object, cwd: Path, timeout_s: float, environ: Mapping[str, str
         f"{' '.join(words)}: exit {done.returncode}\n{done.stdout[-5000:]}{done.stderr[-5000:]}"
     )
     return done.stdout
-
-
-def pythons(versions: Sequence[str]) -> dict[str, Path]:
-    """Interpreters of this machine by version ("3.12"): those in PATH, and those that pyenv keeps outside of it."""
-    found = {}
-    for version in versions:
-        kept = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv")) / "versions"
-        in_path = [Path(folder) / f"python{version}" for folder in os.get_exec_path()]
-        for python in [*in_path, *sorted(kept.glob(f"{version}.*/bin/python{version}"))]:
-            # pyenv's stand-ins are in PATH for versions that it will not run.
-            if os.access(python, os.X_OK) and subprocess.run([python, "-c", ""], capture_output=True).returncode == 0:
-                found[version] = python
-                break
-    return found

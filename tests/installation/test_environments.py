@@ -1,4 +1,4 @@
-"""./bin/runtests --quick with other packages and other Pythons than those of this checkout's .venv."""
+"""./bin/runtests --quick with other packages than those of this checkout's .venv."""
 
 import os
 import re
@@ -7,31 +7,28 @@ import tomllib
 
 import pytest
 
-from tests.installation.checkout import copy_to, pythons, run
+from tests.installation.checkout import copy_to, run
 
 pytestmark = pytest.mark.long
 LOCK_S = 600.0
 TESTS_S = 3600.0
-VERSIONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
-HERE = "{}.{}".format(*sys.version_info)
 
 
-def quick_tests_pass(checkout, python=sys.executable):
-    """python: what the checkout finds as python3."""
+def quick_tests_pass(checkout):
+    """The checkout finds this interpreter as python3."""
     found = checkout / "found"
     found.mkdir()
-    (found / "python3").write_text(f'#!/bin/sh\nexec "{python}" "$@"\n')
+    (found / "python3").write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
     (found / "python3").chmod(0o755)
     environ = {"PATH": f"{found}:{os.environ['PATH']}"}
     output = run("./bin/runtests", "--quick", cwd=checkout, timeout_s=TESTS_S, environ=environ)
     assert " passed" in output.splitlines()[-1]
 
 
-def test_the_newest_packages_that_pyproject_allows_pass_on_the_newest_python(tmp_path):
+def test_the_newest_packages_that_pyproject_allows_pass(tmp_path):
     checkout = copy_to(tmp_path / "checkout")
     run("./bin/lock", cwd=checkout, timeout_s=LOCK_S)
-    installed = {**pythons(VERSIONS), HERE: sys.executable}
-    quick_tests_pass(checkout, installed[max(installed)])
+    quick_tests_pass(checkout)
 
 
 def test_the_lowest_packages_that_pyproject_allows_pass(tmp_path):
@@ -42,11 +39,3 @@ def test_the_lowest_packages_that_pyproject_allows_pass(tmp_path):
     for name, lowest in re.findall(r"([\w-]+)>=([\d.]+)", " ".join(pyproject["project"]["dependencies"])):
         assert re.search(rf"^{name}=={re.escape(lowest)}(\.0)* ", lock, re.MULTILINE), f"{name}: not {lowest}"
     quick_tests_pass(checkout)
-
-
-@pytest.mark.parametrize("version", [version for version in VERSIONS if version != HERE])
-def test_every_python_passes(version, tmp_path):
-    python = pythons([version]).get(version)
-    if python is None:
-        pytest.skip(f"no Python {version} on this machine: pyenv install {version}")
-    quick_tests_pass(copy_to(tmp_path / "checkout"), python)

@@ -1,7 +1,6 @@
 """The files that bin/lock writes to requirements/ match pyproject.toml and list everything that gets installed."""
 
 import re
-import sys
 import tomllib
 from importlib import metadata
 from pathlib import Path
@@ -20,7 +19,6 @@ ASKED = {
     **PYPROJECT["dependency-groups"],
 }
 """By file of requirements/: what it has to satisfy."""
-PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 
 
 def locked(file):
@@ -31,9 +29,8 @@ def locked(file):
     return {canonicalize_name(requirement.name): requirement for requirement in found}
 
 
-def applies(requirement, python):
-    environment = {"python_version": python, "python_full_version": f"{python}.0", "extra": ""}
-    return requirement.marker is None or requirement.marker.evaluate(environment)
+def applies(requirement):
+    return requirement.marker is None or requirement.marker.evaluate({"extra": ""})
 
 
 def version_of(requirement):
@@ -46,14 +43,13 @@ def test_every_set_that_pyproject_names_is_locked():
     assert {path.stem for path in (ROOT / "requirements").iterdir()} == set(ASKED)
 
 
-@pytest.mark.parametrize("python", PYTHONS)
 @pytest.mark.parametrize("file", ASKED)
-def test_a_lock_is_within_the_ranges_of_pyproject(file, python):
+def test_a_lock_is_within_the_ranges_of_pyproject(file):
     pins = locked(file)
     for asked in map(Requirement, ASKED[file]):
-        if applies(asked, python):
+        if applies(asked):
             pin = pins[canonicalize_name(asked.name)]
-            assert applies(pin, python), f"{pin} is not installed on Python {python}: run ./bin/lock"
+            assert applies(pin), f"{pin} is not installed here: run ./bin/lock"
             assert asked.specifier.contains(version_of(pin)), f"{pin}, where {asked} is asked: run ./bin/lock"
 
 
@@ -87,5 +83,4 @@ def test_what_the_locked_packages_need_is_locked_as_well():
             continue
         if installed.version == version_of(pin):
             needed = [Requirement(text) for text in installed.requires or []]
-            python = "{}.{}".format(*sys.version_info)
-            assert {canonicalize_name(each.name) for each in needed if applies(each, python)} <= set(pins), name
+            assert {canonicalize_name(each.name) for each in needed if applies(each)} <= set(pins), name

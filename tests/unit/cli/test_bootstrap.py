@@ -24,7 +24,7 @@ class Checkout:
             (root / "requirements" / f"{name}.txt").write_text(f"# {name}\n")
         self.tools = root / "tools"
         self.tools.mkdir()
-        for name in ("python", *(f"python3.{minor}" for minor in range(11, 16))):
+        for name in ("python", "python3.15"):
             self.script(self.tools / name, "exit 127")  # This hides the machine's own.
 
     def script(self, path, text):
@@ -62,7 +62,7 @@ def checkout(tmp_path):
 @pytest.mark.parametrize(
     ("python3", "said"),
     [
-        ("case $2 in *version_info*) exit 1;; esac", "Python 3.11 or later is needed as python3"),
+        ("case $2 in *version_info*) exit 1;; esac", "Python 3.15 or later is needed as python3"),
         ("case $2 in *ensurepip*) exit 1;; esac", "apt install python3-venv"),
         ("case $2 in venv) exit 1;; esac", "check that the checkout is writable"),
         (
@@ -95,7 +95,7 @@ def test_an_unoptimized_python_gives_way_to_a_complete_one_of_the_system(checkou
 
 
 @pytest.mark.parametrize("python3", ["exit 127", "case $2 in *ensurepip*) exit 1;; esac"], ids=["old", "no venv"])
-@pytest.mark.parametrize("name", ["python3.11", "python3.12", "python3.15"])
+@pytest.mark.parametrize("name", ["python3.15", "python"])
 def test_a_suitable_python_is_found_under_its_own_name(checkout, python3, name):
     checkout.python3(python3)
     checkout.script(checkout.tools / name, f'case $2 in venv) echo "$0" > {checkout.root}/creator; exit 1;; esac')
@@ -105,8 +105,16 @@ def test_a_suitable_python_is_found_under_its_own_name(checkout, python3, name):
 
 def test_the_advice_names_the_package_of_the_python_that_was_found(checkout):
     checkout.python3("exit 1")
-    checkout.script(checkout.tools / "python3.11", "case $2 in *ensurepip*) exit 1;; esac")
-    assert "apt install python3.11-venv" in checkout.run("status").stderr
+    checkout.script(checkout.tools / "python3.15", "case $2 in *ensurepip*) exit 1;; esac")
+    assert "apt install python3.15-venv" in checkout.run("status").stderr
+
+
+@pytest.mark.parametrize("has_newer", [True, False])
+def test_an_environment_of_an_older_python_is_replaced_only_if_there_is_a_newer_one(checkout, has_newer):
+    checkout.script(checkout.root / ".venv/bin/python", "case $2 in *version_info*) exit 1;; esac")
+    checkout.python3(f'case $2 in venv) echo "$*" > {checkout.root}/created; exit 1;; esac' if has_newer else "exit 1")
+    assert ("Python 3.15 or later is needed" in checkout.run("status").stderr) != has_newer
+    assert (checkout.root / "created").exists() == has_newer and checkout.installations() == []
 
 
 def test_another_operating_system_gets_one_line_before_anything_is_installed(checkout):
