@@ -2,15 +2,14 @@
 #
 #   docker build -f Containerfile -t objstore .
 #   docker build -f Containerfile -t objstore:minio --target minio .
-ARG BASE=docker.io/library/debian:13-slim
+ARG BASE=docker.io/library/python:3.15-slim-trixie
 
 FROM ${BASE} AS runtime
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates python3 rsync tini \
+    && apt-get install --yes --no-install-recommends ca-certificates rsync tini \
     && rm -rf /var/lib/apt/lists/*
 
 FROM runtime AS build
-RUN apt-get update && apt-get install --yes --no-install-recommends python3-venv
 # The dependencies have their own layer, which a change to the code does not invalidate.
 COPY requirements/run.txt /src/requirements/
 RUN python3 -m venv /opt/objstore \

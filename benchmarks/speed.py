@@ -1,7 +1,7 @@
 """Checks the performance budgets: CPU per operation, throughput and latency of a default cluster on this machine.
 
     python -m benchmarks.speed [--only get-4k,put-64m] [--before COMMIT] [--s3] [--connections 1] [--profile OUT]
-    python -m benchmarks.speed --pythons python3.11 python3.13 python3.14
+    python -m benchmarks.speed --pythons /usr/bin/python3.15 /opt/python/bin/python3.15
 
 The benchmark starts two clusters in a temporary directory, one with `strong` and one with `available` consistency
 (objstore up --no-daemons, four nodes, three replicas, fsync on). Client processes, whose CPU time is not counted, load

@@ -1,8 +1,8 @@
 """Builds the image with Podman, and runs compose files with Docker Compose against Podman's API.
 
-No image registry is used: debootstrap creates the base image. Containers run under Docker's default seccomp profile,
-which Debian's package of Docker's source contains, and on a bridge inside a network namespace of their own. All of this
-requires root.
+No image registry is used: debootstrap and conda-forge's Python make the base image. Containers run under Docker's
+default seccomp profile, which Debian's package of Docker's source contains, and on a bridge inside a network namespace
+of their own. All of this requires root and micromamba.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from tests.clients.tools import from_conda_forge, installed
 from tests.installation.checkout import ROOT, run
 from tests.support.cluster import until
 from tests.support.namespaces import Network
-from tests.support.packages import apt_install, programs
+from tests.support.packages import ToolsMissing, apt_install, programs
 
 BUILD_S = 900.0
 COMMAND_S = 300.0
-_SUITE = "trixie"
+_SUITE, _PYTHON = "trixie", "python=3.15"
 _COMPOSE = "docker-compose=5.5.1"
 _PACKAGES = {"podman": "podman", "runc": "runc", "debootstrap": "debootstrap", "iptables": "iptables"}
 _DOCKER_SOURCE = "golang-github-docker-docker-dev"
@@ -74,7 +74,7 @@ class Podman:
 
     def _build(self) -> None:
         """Builds in the machine's own network, because the build installs packages."""
-        archive = installed("debian-base", _SUITE.encode(), _bootstrap) / "base.tar"
+        archive = installed("debian-base", f"{_SUITE} {_PYTHON}".encode(), _bootstrap) / "base.tar"
         options = ("--network", "host", "--format", "docker", "--build-arg", "BASE=localhost/debian-base")
         build = ("build", *options, "--pull-never", "--file", "Containerfile")
         for words in (
@@ -115,10 +115,16 @@ def _configure(folder: Path) -> dict[str, str]:
 
 
 def _bootstrap(folder: Path) -> None:
-    """Creates a minimal Debian that trusts this machine's own certificate authorities, as a package proxy requires."""
+    """Creates a minimal Debian with Python. It trusts this machine's own authorities, as a package proxy requires."""
+    if shutil.which("micromamba") is None:
+        raise ToolsMissing("micromamba, which installs Python into the base image, is not in PATH")
     root = folder / "root"
     root.mkdir(parents=True)
     run("debootstrap", "--variant=minbase", _SUITE, root, cwd=folder, timeout_s=BUILD_S)
+    places = ("--prefix", root / "opt/python", "--relocate-prefix", "/opt/python")
+    conda = ("micromamba", "create", "-y", "-q", *places, "--override-channels", "-c", "conda-forge", _PYTHON)
+    run(*conda, cwd=folder, timeout_s=BUILD_S)
+    (root / "usr/local/bin/python3").symlink_to("/opt/python/bin/python3")
     if (Path("/") / _LOCAL_CERTIFICATES).is_dir():
         shutil.copytree(Path("/") / _LOCAL_CERTIFICATES, root / _LOCAL_CERTIFICATES, dirs_exist_ok=True)
     run("tar", "-C", root, "--exclude=*.deb", "-cf", "base.tar", ".", cwd=folder, timeout_s=BUILD_S)
