@@ -32,7 +32,7 @@ HELM = "kubernetes-helm=4.2.0"
 MINIO_GO = ("github.com/minio/minio-go/v7@v7.4.1", "h1:PtU/zIOfQRWZ+QydXAZysc+xZYHdG+BBR4Z6TUvy73w=")
 """The module and its checksum. The module's own go.sum has those of its dependencies."""
 GO = "go-nocgo=1.26"
-NODE_MAJOR_MIN = 20
+NODE_MAJOR_MIN = 26
 _MAVEN_CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath"
 
 
