@@ -1,7 +1,7 @@
 """The `objstore` command, with processes that count their Python calls: python FILE FOLDER ARGUMENT...
 
 At SIGUSR1, a child of the supervisor replaces FOLDER/<pid> with the calls since the last signal, by function. The event
-loop is not counted, because its work depends on timing. Neither are comprehensions, which Python 3.12 inlines.
+loop is not counted, because its work depends on timing.
 """
 
 import marshal
@@ -16,7 +16,6 @@ from functools import cache
 _EVENT_LOOP = ("/runtime/green.py", "/runtime/concurrency/", "/eventlet/", "/threading.py", "/queue.py", __file__)
 _TURNS = 4
 """The turns of the event loop in which a process finishes what a request has left to do."""
-_INLINED = ("<listcomp>", "<dictcomp>", "<setcomp>")
 
 
 def count_calls(folder):
@@ -54,7 +53,7 @@ def count_calls(folder):
 
 @cache
 def _name_of(file, function):
-    if function.endswith(_INLINED) or any(each in file for each in _EVENT_LOOP):
+    if any(each in file for each in _EVENT_LOOP):
         return ""
     return f"{file.rpartition('/objstore/')[2] if '/objstore/' in file else os.path.basename(file)}: {function}"
 

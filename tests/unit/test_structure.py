@@ -1,7 +1,6 @@
 """Rules that keep the source tree easy to search and its folders easy to read. They are checked on the syntax trees."""
 
 import ast
-import re
 from collections import defaultdict
 from functools import cache
 from graphlib import CycleError, TopologicalSorter
@@ -134,9 +133,3 @@ def test_features_do_not_ask_for_the_format_of_versions():
         "object_layer/snapshots/catalog",  # Only entries have seals.
         "object_layer/unused_parts",  # Only entries can be found on their key's drives.
     }
-
-
-def test_no_query_has_a_numbered_placeholder():
-    """The sqlite3 module of Python 3.12.1 takes such a placeholder for a named one, and warns."""
-    numbered = re.compile(r"[ (]\?[1-9]\b")
-    assert not [path for path in (ROOT / "objstore").rglob("*.py") if numbered.search(path.read_text())]

@@ -298,13 +298,9 @@ def statements_of(text: str) -> list[Mapping[str, Any]]:
 
 
 def _syntax_problem(error: json.JSONDecodeError) -> str:
-    """Describes a syntax error and its position. Before Python 3.13 the parser blames the bracket after a final
-    comma."""
-    text, before = error.doc, error.doc[: error.pos].rstrip()
-    if text.startswith("\ufeff"):
+    """Describes a syntax error and its position."""
+    if error.doc.startswith("\ufeff"):
         return "the text begins with a byte order mark; save it as UTF-8 without one"
-    if before.endswith(",") and text[error.pos : error.pos + 1] in ("]", "}"):
-        error = json.JSONDecodeError("trailing comma", text, len(before) - 1)
     return f"{error.msg.removesuffix(' at')} at line {error.lineno}, column {error.colno}"
 
 

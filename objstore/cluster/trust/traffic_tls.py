@@ -2,7 +2,7 @@
 
 Every node derives the same Ed25519 key and self-signed certificate, presents it, and trusts no other. There is nothing
 to issue, distribute or renew. The sessions are TLS 1.3 with ephemeral keys, so a cluster key that leaks later does not
-decrypt recorded traffic. The ssl module supports pre-shared keys only from Python 3.13.
+decrypt recorded traffic.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Server verification for TLS clients. This is the only module that builds a context from trust settings.
 
 Its callers are the HTTP client for external services (http/client/external.py, and through it LDAP and KMIP), the
-memcached filter, the sender for Redis and the command line client. The rules are the same on every version of Python,
-whereas the defaults of ssl.create_default_context() have changed between versions.
+memcached filter, the sender for Redis and the command line client.
 """
 
 from __future__ import annotations
@@ -54,15 +53,9 @@ def client_context(
     if ca_file is None and _further_authorities:
         context.load_verify_locations(cadata=_further_authorities)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    # Python 3.13 sets both flags, earlier versions neither.
     # STRICT refuses the certificates of most private authorities (no Authority Key Identifier, basicConstraints not
-    # critical): an upgrade of Python would cut off Keystone, LDAP, KMIP and memcached.
+    # critical), which would cut off Keystone, LDAP, KMIP and memcached.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    # PARTIAL_CHAIN lets a chain end at any certificate in ca_file, such as an intermediate authority. It accepts more,
-    # never less, so that all versions accept what any of them does.
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    # Early releases of Python 3.11, including Debian 12's, treat a truncated connection as a clean shutdown.
-    context.options &= ~getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
     if is_insecure:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE

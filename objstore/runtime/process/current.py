@@ -78,7 +78,7 @@ def die_with_parent(parent_pid: int) -> None:
 def fork() -> int:
     """Calls os.fork() without eventlet's warning, which does not apply because no hub exists yet.
 
-    Python's own warning about forking a process with threads (3.12 and later) remains, because that would be a bug.
+    Python's own warning about forking a process with threads remains, because that would be a bug.
     """
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "Using fork", DeprecationWarning)
@@ -121,7 +121,7 @@ def freeze_heap() -> None:
     """
     gc.collect()
     gc.freeze()
-    (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
+    sys._clear_internal_caches()
     fill_gaps()
 
 

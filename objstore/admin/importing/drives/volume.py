@@ -5,7 +5,6 @@
     DRIVE/.minio.sys/pool.bin/                        the list of the pools, as an object
 
 A key belongs to one erasure set of a pool, but all sets are searched, so the rule for its placement is not needed.
-The paths of keys are strings, because Python 3.12 never frees the names in a Path.
 """
 
 from __future__ import annotations

@@ -1,6 +1,5 @@
 import os
 import socket
-import sys
 import threading
 
 import pytest
@@ -71,7 +70,6 @@ def test_a_lock_is_held_against_other_processes_and_not_by_children(tmp_path):
     assert not lock.is_held(tmp_path)
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="Python warns of it from 3.12 on")
 def test_a_fork_of_a_process_with_threads_is_warned_of():
     over = threading.Event()
     thread = threading.Thread(target=over.wait)

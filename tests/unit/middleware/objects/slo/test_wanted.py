@@ -48,8 +48,7 @@ def test_a_manifest_is_read_in_every_encoding_of_json(encoding):
 
 NO_JSON = {
     "a code page": ('[{"path": "/c/ü"}]'.encode("cp1252"), "can't decode byte 0xfc in position 14"),
-    # Python 3.13 points at the comma, earlier ones at what follows it.
-    "a comma too many": (b'[{"path": "/c/o"},\n]', "line 2 column 1|line 1 column 18"),
+    "a comma too many": (b'[{"path": "/c/o"},\n]', "line 1 column 18"),
     "typographic quotation marks": ("[{“path”: 1}]".encode(), "line 1 column 3"),
 }
 
