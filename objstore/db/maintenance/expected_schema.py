@@ -8,11 +8,11 @@ almost the expected one. A damaged trigger of another wording shows in the hash 
 from __future__ import annotations
 
 import functools
-import os
 from collections.abc import Mapping
 from contextlib import closing
 from typing import NamedTuple
 
+from objstore.core.prefixes import shared_prefix
 from objstore.db.account import schema as account_schema
 from objstore.db.account.schema import columns
 from objstore.db.connection import connect
@@ -94,5 +94,5 @@ def _is_misspelled(statement: str, expected: str) -> bool:
     if statement == expected:
         return False
     texts = ["".join(each.lower().split()) for each in (statement, expected)]
-    same = len(os.path.commonprefix(texts)) + len(os.path.commonprefix([each[::-1] for each in texts]))
+    same = len(shared_prefix(texts)) + len(shared_prefix([each[::-1] for each in texts]))
     return texts[0] != texts[1] and same >= max(map(len, texts)) - 1

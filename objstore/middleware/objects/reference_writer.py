@@ -17,7 +17,6 @@ An owner of the target's account gets no limits, unless identity or session poli
 from __future__ import annotations
 
 import json
-import os.path
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from urllib.parse import quote
@@ -28,6 +27,7 @@ from objstore.authz.request_parser import VERSION_PARAMETER, operation_of, reque
 from objstore.core.errors import DomainError
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, quoted, wsgi_of
+from objstore.core.prefixes import shared_prefix
 from objstore.core.reference_limits import (
     DELETES,
     DYNAMIC_READS,
@@ -245,7 +245,7 @@ class ReferenceWriter:
         names: dict[tuple[str, str], list[str]] = {}
         for scope in scopes:
             names.setdefault(scope[:2], []).append(scope.name)
-        shared = {place: os.path.commonprefix(each) for place, each in names.items()}
+        shared = {place: shared_prefix(each) for place, each in names.items()}
         found: list[Scope] = []
         limit = limit_of(found)
         for scope in scopes:

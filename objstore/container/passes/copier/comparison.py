@@ -7,7 +7,6 @@ source lists, so it deletes nothing, and a nomination is read again before it is
 from __future__ import annotations
 
 import math
-import os.path
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
@@ -26,6 +25,7 @@ from objstore.core.bucket_replication.progress import Nomination, ReplicationFlo
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
 from objstore.core.bucket_replication.status import BucketComparison
 from objstore.core.listing import WRITE_TIMES
+from objstore.core.prefixes import shared_prefix
 from objstore.core.row_etag import etag_of_row
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.version_names import EXPIRED_PARAMETER, is_deleted
@@ -60,7 +60,7 @@ class ComparisonRun:
     ) -> None:
         self.state, self._expirations = state, cache(expirations)
         self._sender, self._rules, self._is_resync, self._before_s = sender, rules, is_resync, before_s
-        prefix, target = os.path.commonprefix([rule.prefix or "" for rule in rules.enabled]), sender.target()[1]
+        prefix, target = shared_prefix([rule.prefix or "" for rule in rules.enabled]), sender.target()[1]
         self._facts = target.check()
         own = ((each, True) for each in listed_versions(client, flow, prefix, state.marker, is_for_site(rules)))
         held = ((each, False) for each in target.listing(prefix, state.marker))
