@@ -198,7 +198,7 @@ def compare(stores: Sequence[Clients], groups: Sequence[str], runs: int, rest_s:
             figures = [[cost[field] for cost in each.costs[title]] for each in stores]
             cells += map(statistics.median, figures)
             if len(stores) > 1:
-                cells.append(statistics.median(map(operator.truediv, figures[1], figures[0])))
+                cells.append(statistics.median(map(operator.truediv, figures[1], figures[0], strict=False)))
         yield f"| {title} | {' | '.join(f'{cell:.2f}' for cell in cells)} |"
 
 

@@ -286,7 +286,11 @@ def _open_in(process: Path) -> set[str]:
 def row(title: str, found: Sequence[Sequence[float]], wanted: float) -> str:
     """found: The figure of each run, for the other server and for objstore. The ratio is the median over the runs."""
     peer, own = found
-    figures = statistics.median(peer), statistics.median(own), statistics.median(map(operator.truediv, own, peer))
+    figures = (
+        statistics.median(peer),
+        statistics.median(own),
+        statistics.median(map(operator.truediv, own, peer, strict=False)),
+    )
     cells = (f"{each:,.0f}" if each >= 100 else f"{each:.2f}" for each in figures)
     return f"| {title} | {' | '.join(cells)} | {wanted:.2g} |"
 

@@ -65,7 +65,7 @@ def running(folder: Path, drive_count: int, scheme: str) -> Iterator[Site]:
 
 def row(title: str, reference: Sequence[float], found: Sequence[float], target: str) -> str:
     """Returns a table row with the medians of the runs, and the median of their ratios."""
-    figures = map(statistics.median, (reference, found, list(map(operator.truediv, found, reference))))
+    figures = map(statistics.median, (reference, found, list(map(operator.truediv, found, reference, strict=False))))
     return f"| {title} | {' | '.join(f'{each:.3g}' for each in figures)} | {target} |"
 
 

@@ -192,7 +192,7 @@ def compare(workloads: Sequence[Workload], groups: Sequence[str], runs: int, res
     for title, own in workloads[-1].figures.items():
         cells = [statistics.median(each.figures[title]) for each in workloads]
         if len(workloads) > 1:
-            cells.append(statistics.median(map(operator.truediv, own, workloads[0].figures[title])))
+            cells.append(statistics.median(map(operator.truediv, own, workloads[0].figures[title], strict=False)))
         yield f"| {title} | {' | '.join(f'{cell:,.0f}' if cell >= 100 else f'{cell:.2f}' for cell in cells)} |"
 
 

@@ -94,7 +94,7 @@ def _check_user(directory: ClusterDirectory, name: str) -> list[str]:
     """Returns the warnings about a name that may be unknown. Raises SettingRefused if it is only an access key."""
     try:
         found = look_up_user(directory, name)
-    except (ConfigError, DomainError, OSError):
+    except ConfigError, DomainError, OSError:
         found = UserLookup(False, may_be_elsewhere=True, is_iam_unread=True)
     if found.is_user:
         return []

@@ -169,7 +169,7 @@ def stored_grants(text: str) -> Grants | None:
         content = json.loads(text)
         granted = tuple(Grant(str(each["Permission"]), str(each["Grantee"])) for each in content["Grant"])
         return Grants(str(content["Owner"]), granted)
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         return None
 
 

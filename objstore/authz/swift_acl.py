@@ -154,7 +154,7 @@ def parse_account(text: str | None) -> AccountAcl:
 def _account_levels(text: str) -> Mapping[str, list[str]]:
     try:
         levels = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise BadRequest("X-Account-Access-Control is not JSON") from None
     if not isinstance(levels, dict):
         raise BadRequest("X-Account-Access-Control: expected a JSON object")

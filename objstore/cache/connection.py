@@ -44,7 +44,7 @@ class MemcachedConnection:
                 if tls is not None:
                     self._secure(tls, host, turn_ends)
                 return
-            except (OSError, green.TimedOut, CacheError):
+            except OSError, green.TimedOut, CacheError:
                 if address is addresses[-1]:
                     raise
 
@@ -83,7 +83,7 @@ class MemcachedConnection:
             return False
         try:
             self._socket.recv(1)
-        except (BlockingIOError, ssl.SSLWantReadError):
+        except BlockingIOError, ssl.SSLWantReadError:
             return True
         except OSError:
             return False
@@ -94,7 +94,7 @@ class MemcachedConnection:
         while view:
             try:
                 view = view[self._socket.send(view) :]
-            except (BlockingIOError, ssl.SSLWantWriteError):
+            except BlockingIOError, ssl.SSLWantWriteError:
                 self._wait(writing=True)
             except ssl.SSLWantReadError:
                 self._wait(writing=False)
@@ -105,7 +105,7 @@ class MemcachedConnection:
         while True:
             try:
                 data = self._socket.recv(_RECEIVE_BYTES)
-            except (BlockingIOError, ssl.SSLWantReadError):
+            except BlockingIOError, ssl.SSLWantReadError:
                 self._wait(writing=False)
                 continue
             except OSError as error:

@@ -193,7 +193,7 @@ def _decoded(flags: bytes, data: bytes) -> Any:
         if flags == _PLAIN:
             text = data.decode("utf-8").strip()  # memcached pads a counter that has become shorter.
             return int(text) if text.isascii() and text.isdigit() else text
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return None
 

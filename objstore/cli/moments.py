@@ -29,7 +29,7 @@ def past_time(text: str) -> Timestamp:
     now_s = time.time()
     try:
         found = parse_moment(text, now_s)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise argparse.ArgumentTypeError(f"{text!r}: {_EXPECTED}") from None
     # Seconds come from the cluster, whose clock may be ahead of this one.
     if found.seconds > now_s + (60 if _SECONDS.fullmatch(text) else 0.001):

@@ -122,7 +122,7 @@ class Account:
         try:
             # The listing is sorted, so the exact name comes before longer names with this prefix.
             return [row for row in json.loads(response.body) if row.get("name") == name]
-        except (ValueError, AttributeError, TypeError, RecursionError):
+        except ValueError, AttributeError, TypeError, RecursionError:
             raise ClientError("the listing cannot be parsed") from None
 
     def tags(self, container: str, name: str = "") -> Mapping[str, str]:
@@ -253,7 +253,7 @@ class Account:
             response = self.session.get_from_root("/info")
             try:
                 found = json.loads(response.body) if is_success(response.status) else {}
-            except (ValueError, RecursionError):
+            except ValueError, RecursionError:
                 found = {}
             self._info = found if isinstance(found, dict) else {}
         return self._info
@@ -279,7 +279,7 @@ def _bulk_result(what: str, response: ApiResponse) -> BulkResult:
         errors = tuple((str(path), str(status)) for path, status in report["Errors"])
         result = BulkResult(int(report["Number Deleted"]), int(report["Number Not Found"]), errors)
         status = str(report["Response Status"])
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         raise ClientError(f"{what}: the response cannot be parsed") from None
     if not errors and not status.startswith("2") and not (result.deleted or result.missing):
         raise ClientError(f"{what}: status {status}")
@@ -296,7 +296,7 @@ def _object(response: ApiResponse, otherwise: str) -> Mapping[str, Any]:
     """Returns the JSON object in a response. Raises ClientError if the cluster returned a listing instead."""
     try:
         found = json.loads(response.body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         found = None
     if not isinstance(found, dict):
         raise ClientError(otherwise)
@@ -308,7 +308,7 @@ def _copy_report(what: str, body: bytes) -> Mapping[str, str]:
     try:
         report = {str(name).lower(): str(value) for name, value in json.loads(body).items()}
         status = int(report["response status"].split()[0])
-    except (ValueError, KeyError, AttributeError, IndexError, RecursionError):
+    except ValueError, KeyError, AttributeError, IndexError, RecursionError:
         raise ClientError(f"{what}: the report of the copy cannot be parsed") from None
     if not is_success(status):
         raise RequestRefused(f"{what}: status {report['response status']}", status)
@@ -320,7 +320,7 @@ def _rows(body: bytes) -> tuple[list[dict[str, Any]], str]:
     try:
         rows = json.loads(body)
         return rows, ["", *(_row(item).name for item in rows)][-1]
-    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+    except ValueError, TypeError, KeyError, AttributeError, RecursionError:
         raise ClientError("the listing cannot be parsed") from None
 
 

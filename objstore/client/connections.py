@@ -140,7 +140,7 @@ def _is_silent(sock: socket.socket) -> bool:
     try:
         sock.settimeout(0)
         sock.recv(1)
-    except (BlockingIOError, ssl.SSLWantReadError):
+    except BlockingIOError, ssl.SSLWantReadError:
         sock.settimeout(timeout_s)
         return True
     except OSError:

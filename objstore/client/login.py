@@ -106,7 +106,7 @@ class KeystoneV3:
             raise _login_failed(self.url, self.user, answer.status)
         try:
             url = self._endpoint(json.loads(answer.body)["token"]["catalog"])
-        except (ValueError, KeyError, TypeError, RecursionError):
+        except ValueError, KeyError, TypeError, RecursionError:
             raise ClientError(f"{self.url}: the login response has no valid service catalog") from None
         if not url:
             where = f" in region {self.region}" if self.region else ""

@@ -218,7 +218,7 @@ def _error_fields(body: bytes) -> list[str] | None:
             content = json.loads(body)
             return [str(content.get(name) or "") for name in names] if "Code" in content else None
         error = read_document(body, "Error")
-    except (MalformedDocument, ValueError, RecursionError):
+    except MalformedDocument, ValueError, RecursionError:
         return None
     code, message, region = (text_in(error, name) or "" for name in names)
     return [code, text_in(error, "Detail") or message, region]

@@ -37,7 +37,7 @@ class Fields:
         """Raises BadFields."""
         try:
             return cls(json.loads(data), what)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise BadFields(f"{what}: expected JSON in UTF-8") from None
 
     def __contains__(self, name: str) -> bool:

@@ -105,6 +105,6 @@ class SiteFile:
                 if (seen := (status.st_ino, status.st_mtime_ns)) != self._seen:
                     entry = json.loads(self._path.read_bytes())["config"]["entries"].get(SITE_ENTRY, {})
                     self._pairing, self._seen = SitePairing.load(entry.get("value")), seen
-            except (OSError, ValueError, KeyError):
+            except OSError, ValueError, KeyError:
                 pass  # Most clusters have no such file, and the node's configuration reports a damaged one.
         return self._pairing

@@ -240,7 +240,7 @@ class SyncStateStore:
             partitions = frozenset(lines[1].split())
             version, *arrived = lines[2].split() or ["0"]
             ballot = SyncState(partitions, int(count), mark, float(written_s), frozenset(arrived), int(version))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return NONE
         recorded = self._recorded(drive)
         if recorded is not None and [mark, str(found.st_ino)] not in (recorded[:2], recorded[2:]):
@@ -259,7 +259,7 @@ class SyncStateStore:
         try:
             with open(self._record_path(drive), encoding="ascii") as file:
                 return file.read().split()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
 
     def _path(self, drive: str) -> str:

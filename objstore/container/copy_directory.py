@@ -53,7 +53,7 @@ class CopyDirectory:
         try:
             status, covered = json.loads(Path(self.path, "status").read_bytes())
             return CopyStatus(*status), covered
-        except (FileNotFoundError, ValueError, TypeError):
+        except FileNotFoundError, ValueError, TypeError:
             return CopyStatus(sharding.IDLE), {}
 
     def save(self, status: CopyStatus, covered: Covered) -> None:

@@ -47,7 +47,7 @@ def peer_facts(s3: S3Client, bucket: str) -> TargetFacts | None:
     except RequestRefused as error:
         if error.status not in _OF_OTHER_STORES:
             raise
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         pass
     return None
 
@@ -110,7 +110,7 @@ class PeerTarget:
             results = [_result(each) for each in json.loads(response.body)]
         except (ClientError, OSError) as error:
             return [_unavailable(str(error))] * len(messages)
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             results = []
         return results if len(results) == len(messages) else [_unavailable("the response is invalid")] * len(messages)
 

@@ -66,5 +66,5 @@ def load_records(text: str) -> list[CopyRecord]:
     """Raises NotCopyable."""
     try:
         return [CopyRecord(**row) for row in json.loads(text or "[]")]
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise NotCopyable("the records of the key's copies have a format that this release does not know") from None

@@ -40,7 +40,7 @@ class Signature:
                 digest = base64.b64decode(_padded(encoded), altchars=b"-_", validate=True)
             else:
                 algorithm, digest = _BY_LENGTH.get(len(text), ""), binascii.unhexlify(text)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             return None
         return cls(algorithm, digest) if DIGEST_BYTES.get(algorithm) == len(digest) else None
 

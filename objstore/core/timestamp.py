@@ -61,7 +61,7 @@ class Timestamp:
         """Returns the timestamp of a clock reading, rounded to the nearest tick."""
         try:
             return cls(round(seconds * TICKS_PER_SECOND), offset)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise InvalidTimestamp(seconds) from None
 
     @classmethod

@@ -56,7 +56,7 @@ def summed(rows: Iterable[tuple[str, Sequence[int]]]) -> dict[str, tuple[int, ..
     """Adds up the rows that have the same name."""
     found: dict[str, tuple[int, ...]] = {}
     for name, numbers in rows:
-        found[name] = tuple(map(add, found[name], numbers) if name in found else numbers)
+        found[name] = tuple(map(add, found[name], numbers, strict=False) if name in found else numbers)
     return found
 
 

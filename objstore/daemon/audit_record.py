@@ -75,7 +75,7 @@ def read_record(directory: str, now_s: float) -> AuditRecord | None:
     try:
         with open(f"{directory}/{FILE_NAME}", "rb") as file:
             record = _parsed(file.read(_BYTES_MAX))
-    except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
+    except FileNotFoundError, NotADirectoryError, IsADirectoryError:
         return None
     if record is None or max(record.since_s, record.verified_s or 0, record.started_s or 0) > now_s + CLOCK_TOLERANCE_S:
         return None
@@ -119,7 +119,7 @@ def _parsed(content: bytes) -> AuditRecord | None:
         values = json.loads(content)
         known = {field.name: values[field.name] for field in fields(AuditRecord)}
         record = AuditRecord(**{**known, "finished": tuple(known["finished"])})
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         return None
     times = [record.since_s, record.period_s, *(s for s in (record.verified_s, record.started_s) if s is not None)]
     has_times = all(type(each) in (int, float) and 0 <= each < _TIME_MAX for each in times)

@@ -119,7 +119,7 @@ class DatabaseAuditor:
     def _quarantined_on(self, device: str) -> int:
         try:
             return quarantined(self.devices.path(device)).get(self.databases.kind.datadir, 0)
-        except (OSError, DeviceUnavailable):
+        except OSError, DeviceUnavailable:
             return 0
 
     def _open_scan(self, device: str, *, may_resume: bool) -> None:
@@ -160,7 +160,7 @@ class DatabaseAuditor:
             return {FAILURES: 1}
         try:
             counts = self._visit(Database(self.databases, job.location), job)
-        except (NotFound, FileNotFoundError):  # A split or a replicator has removed the file meanwhile.
+        except NotFound, FileNotFoundError:  # A split or a replicator has removed the file meanwhile.
             counts = {}
         except Corrupt:  # The database has already been quarantined, and the error logged.
             counts = {"quarantined": 1, FAILURES: 1}

@@ -36,5 +36,5 @@ def event_backlogs(recon: Mapping[str, Any], now_s: float) -> list[EventBacklog]
             for each in found
             if now_s - each.reported_s < (REPORT_AGE_MAX_S if each.backlog else IDLE_REPORT_AGE_MAX_S)
         ]
-    except (TypeError, KeyError):
+    except TypeError, KeyError:
         return []

@@ -33,5 +33,5 @@ def move_reports(recon: Mapping[str, Any], now_s: float) -> list[MoveReport]:
     try:
         found = [MoveReport(*(item[key] for key in MoveReport._fields)) for item in recon.get(BUCKET_MOVES, ())]
         return [each for each in found if now_s - each.reported_s < REPORT_AGE_MAX_S]
-    except (TypeError, KeyError):
+    except TypeError, KeyError:
         return []

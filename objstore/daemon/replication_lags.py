@@ -33,5 +33,5 @@ def replication_lags(recon: Mapping[str, Any], now_s: float) -> list[Replication
         items = recon.get(REPLICATED_BUCKETS, ())
         found = [ReplicationLag(*(item[key] for key in ReplicationLag._fields)) for item in items]
         return [each for each in found if now_s - each.reported_s < REPORT_AGE_MAX_S]
-    except (TypeError, KeyError):
+    except TypeError, KeyError:
         return []

@@ -21,7 +21,7 @@ def read(path: str, name: str, key: str) -> Any:
     """Returns the value that was stored with this key, as parsed JSON, or None."""
     try:
         stored_key, value = json.loads(stored(path, name))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
     return value if stored_key == key else None
 
@@ -38,7 +38,7 @@ def write(path: str, name: str, key: str, value: object) -> bool:
     """Stores a value. Returns False if that fails, for example because the value is too large or the drive is full."""
     try:
         os.setxattr(path, _PREFIX + name, json.dumps([key, value], separators=(",", ":")).encode())
-    except (OSError, TypeError):  # A column of a foreign database may hold bytes.
+    except OSError, TypeError:  # A column of a foreign database may hold bytes.
         return False
     return True
 

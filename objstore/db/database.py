@@ -814,7 +814,7 @@ class Database:
             handle = self.shared.handles.take(found)
             handle.files = files
             return handle
-        except (FileNotFoundError, sqlite3.OperationalError):
+        except FileNotFoundError, sqlite3.OperationalError:
             if path is not None or location.current() == found:
                 raise
         return self._open(location, None, used)  # The file of an epoch has just replaced it.
@@ -916,7 +916,7 @@ def _exists(path: str) -> bool:
     """Returns whether a path exists. Unlike os.path.exists, this raises the errors of a failing drive."""
     try:
         os.stat(path)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     return True
 

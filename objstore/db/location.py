@@ -80,12 +80,12 @@ class Location:
             path = f"{directory}/{self.hash}.db"
             try:
                 os.stat(path)  # os.path.exists would report a failing drive as a missing account.
-            except (FileNotFoundError, NotADirectoryError):
+            except FileNotFoundError, NotADirectoryError:
                 return []
             return [path]
         try:
             names = os.listdir(directory)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return []
         # "." sorts before "_", so the file without an epoch comes first.
         found = sorted(name for name in names if name.endswith(".db") and name.startswith(self.hash))
@@ -158,5 +158,5 @@ def _names(directory: str) -> list[str]:
     """Lists a directory. Returns [] if the path is not a directory, or is being removed."""
     try:
         return os.listdir(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []

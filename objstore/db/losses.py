@@ -131,7 +131,7 @@ def look(database: Database) -> FirstLook:
 def _signature(path: str) -> _Signature | None:
     try:
         status = os.stat(path)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     return path, status.st_ino, status.st_size, status.st_ctime_ns
 

@@ -68,6 +68,6 @@ def _lasting(text: str) -> str:
         if any(name in text for name in _TRANSIENT):
             kept = {name: entry for name, entry in meta.parse(text).items() if name not in _TRANSIENT}
             return meta.text_of(kept) if kept else ""
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         pass
     return text

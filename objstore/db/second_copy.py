@@ -72,7 +72,7 @@ class SavedSettings(NamedTuple):
             return True
         try:
             own, theirs = meta.parse(self.metadata), meta.parse(other.metadata)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return False
         return meta.merged(own, {name: entry for name, entry in theirs.items() if entry[0] or name in own}) == own
 
@@ -88,7 +88,7 @@ def read(fs: Fs, location: Location) -> SavedSettings | None:
             return None
         head, _, ranges = body.decode().partition("\n")
         return SavedSettings._make((*json.loads(head), ranges))
-    except (OSError, TypeError, ValueError):
+    except OSError, TypeError, ValueError:
         return None
 
 
@@ -112,7 +112,7 @@ def update(fs: Fs, location: Location, settings: SavedSettings) -> None:
     try:
         meta.parse(settings.metadata)
         body = f"{json.dumps(settings[:-1])}\n{settings.ranges}".encode()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return  # The database is damaged, and the auditor will find that.
     try:
         _overwrite(fs, _path(location), _check(location, body) + b"\n" + body, is_valid=saved is not None)
@@ -147,7 +147,7 @@ def hashes(drive: str, datadir: str) -> list[str]:
     """Returns the names of a drive's copies, in any order. Raises OSError."""
     try:
         return os.listdir(f"{drive}/{DIRECTORY}/{datadir}")
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
 
 
@@ -182,7 +182,7 @@ def _overwrite(fs: Fs, path: str, data: bytes, *, is_valid: bool) -> None:
     else:
         try:
             fd = fs.open_new(path, 0o600)
-        except (FileExistsError, FileNotFoundError):
+        except FileExistsError, FileNotFoundError:
             fs.unlink(path)
             fs.create_directories(os.path.dirname(path))
             fd = fs.open_new(path, 0o600)

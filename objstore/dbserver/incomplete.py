@@ -53,7 +53,7 @@ def guarded(
             raise Damaged(subject)
         try:
             response = handler(request)
-        except (NotFound, Corrupt):
+        except NotFound, Corrupt:
             if losses.inspect(database_at(path, *names[:name_count])):
                 raise Damaged(subject) from None
             raise

@@ -70,7 +70,7 @@ def coder_of(scheme: ErasureScheme, sources: tuple[int, ...], targets: tuple[int
     expected = [memoryview(each)[HEADER_BYTES:] for each in driver_of(scheme).encode(sample)]
     try:
         coder = PayloadCoder(_library(), scheme, sources, targets)
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         return None
     found = coder.compute([expected[index] for index in sources])
     return coder if found == [expected[index] for index in targets] else None

@@ -86,7 +86,7 @@ def read_document(body: bytes, root: str, check: DocumentCheck | None = None) ->
     """
     try:
         found = _Reader(check).read(body)
-    except (expat.ExpatError, ValueError, LookupError):
+    except expat.ExpatError, ValueError, LookupError:
         raise MalformedDocument from None
     if found.tag != root:
         raise MalformedDocument(f"The root element must be {root}, not {found.tag}.")

@@ -87,7 +87,7 @@ class AuditOperations:
             size, etag, content_type, times = contents
             texts = map(checked_text, (name, times, content_type, etag))
             row = ObjectRow(next(texts), next(texts), checked_number(size), next(texts), next(texts), 0, int(policy))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise BadRequest(f"Expected a name, a policy index, and {', '.join(RowContents._fields)}.") from None
         if self.server.databases.kind.datadir != CONTAINERS:
             raise BadRequest("Only the rows of a container can be corrected.")
@@ -113,7 +113,7 @@ class AuditOperations:
     def _change(self, device: str, path: str, change: Callable[[Connection], bool]) -> bool:
         try:
             return self.database(device, path).write(change)
-        except (NotFound, Corrupt):
+        except NotFound, Corrupt:
             return False
 
     def _audit(self, database: Database, is_thorough: bool, repairs: bool) -> DatabaseAuditResult:

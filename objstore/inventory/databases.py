@@ -120,7 +120,7 @@ class _DatabaseReader:
             require_valid_settings(database)
             losses.inspect(database)
             return _account(database) if database.location.datadir == ACCOUNTS else _container(database)
-        except (NotFound, Corrupt, ReadFailed):
+        except NotFound, Corrupt, ReadFailed:
             return None
 
     def _page(self, database: Database, first: str, end: str | None, limit: int) -> RowPage | None:
@@ -131,7 +131,7 @@ class _DatabaseReader:
             for path in retiring:  # While Swift shards a container, both files have rows.
                 with suppress(NotFound):
                     found += database.read(read, path=path, fresh=False)
-        except (NotFound, Corrupt, ReadFailed):
+        except NotFound, Corrupt, ReadFailed:
             return None
         found.sort(key=lambda row: row[:4])
         if len(found) <= limit:

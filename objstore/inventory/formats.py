@@ -142,7 +142,7 @@ def _compare(server: DatabaseServer, device: str, hash_hex: str, rows: Sequence[
 
     try:
         return server.databases.at(server.devices.path(device), str(partition), hash_hex).query(read)
-    except (NotFound, Corrupt):
+    except NotFound, Corrupt:
         return None
 
 

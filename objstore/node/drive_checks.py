@@ -41,7 +41,7 @@ def unusable_drives(directory: ClusterDirectory) -> tuple[list[str], bool]:
             return [], False
         lost = {(each.address, path.name) for each in servers for path in drive_paths(each) if str(path) in problems}
         return list(problems.values()), min(_tolerated_failures(cluster, lost)) < 0
-    except (ConfigError, RingFileError):  # The check of the configuration reports these.
+    except ConfigError, RingFileError:  # The check of the configuration reports these.
         return [], False
 
 

@@ -164,7 +164,7 @@ class DriveKeeper:
     def _current_signature(self) -> EtcSignature | None:
         try:
             return signature_of(self._directory.etc)
-        except (NotCopied, OSError):
+        except NotCopied, OSError:
             return None
 
     def _current_writer(self) -> CopyWriter:

@@ -69,5 +69,5 @@ def _date_s(headers: Mapping[str, str]) -> float | None:
     parsed = parsedate(headers.get("date", ""))
     try:
         return None if parsed is None else float(calendar.timegm(parsed))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

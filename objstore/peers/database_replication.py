@@ -154,7 +154,7 @@ class DatabasePeers:
         response = self._call(place, ["offer_items", keys, first, last], REPLY_BYTES_MAX)
         try:
             found = json.loads(response.body) if isinstance(response, Reply) else None
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return None
         is_valid = isinstance(found, list) and all(type(index) is int and 0 <= index < len(keys) for index in found)
         return found if is_valid else None

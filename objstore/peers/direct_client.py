@@ -106,7 +106,7 @@ class DirectClient:
             return response.status
         try:
             return _page(response)
-        except (ValueError, TypeError, KeyError, RecursionError):
+        except ValueError, TypeError, KeyError, RecursionError:
             return NO_RESPONSE
 
     def heads(self, nodes: Sequence[ReplicaLocation], partition: int, path: str, headers: Headers = ()) -> list[Reply]:

@@ -51,7 +51,7 @@ def options(address: Address) -> bool:
             ConnectionPool(), host, port, "OPTIONS", "/", headers,
             connect_timeout_s=PROBE_TIMEOUT_S, timeout_s=PROBE_TIMEOUT_S, max_body_bytes=_REPLY_BYTES,
         )  # fmt: skip
-    except (ConnectTimedOut, PeerTimedOut):
+    except ConnectTimedOut, PeerTimedOut:
         return False
     except PeerError:
         return True

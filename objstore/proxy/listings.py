@@ -173,7 +173,7 @@ def _fetch_unrepaired(services: Services, request: Request, place: RingLocation,
             ).encode()
         except HasEntries:
             body = merged_page(selection_in(query, limit), limits.container_listing_limit, read_rows)
-    except (Undecided, MergeStalled):
+    except Undecided, MergeStalled:
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
     response = _page("GET", head, body)
     response.status = HTTPStatus.OK

@@ -186,7 +186,7 @@ class HorizonTracker:
             return None
         try:
             report = json.loads(reply.body) if reply.is_success else {}
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return {}
         return report if isinstance(report, Mapping) else {}
 

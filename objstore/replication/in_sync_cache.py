@@ -161,7 +161,7 @@ class InSyncCache:
                     stamps = tuple((nodes[number], bytes.fromhex(stamp)) for number, stamp in others.items())
                     until_s = self._monotonic() + min(float(left_s), self._life_s)
                     self._known[int(key)] = InSyncEntry(bytes.fromhex(own), stamps, until_s, bytes.fromhex(contents))
-        except (OSError, ValueError, TypeError, AttributeError, IndexError):
+        except OSError, ValueError, TypeError, AttributeError, IndexError:
             self._known.clear()
 
     def compare(self, partitions: Sequence[int], ask: Ask) -> TokenCheck:

@@ -316,7 +316,7 @@ def on_readable(fd: int, callback: Callable[[], None]) -> Callable[[], None]:
         # The hub drops a listener that raises, after which events on this descriptor would be lost.
         try:
             callback()
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             raise
         except BaseException:
             _log.exception("fd=%d: a callback failed", fd)
@@ -621,7 +621,7 @@ class _Waker:
         while self._done:
             try:
                 self._done.popleft().ended()
-            except (KeyboardInterrupt, SystemExit):
+            except KeyboardInterrupt, SystemExit:
                 raise
             except BaseException as error:
                 # If a spawned waiter ends with an error, the error is raised here, in its parent. Its Task keeps the

@@ -363,7 +363,7 @@ class S3Call:
         """Reads and parses the JSON body of a response. Raises S3Error."""
         try:
             return json.loads(answer.read(most))
-        except (ValueError, BodyTooLarge):
+        except ValueError, BodyTooLarge:
             raise S3Error("InternalError") from None
 
     @staticmethod

@@ -84,7 +84,7 @@ def _context(call: S3Call) -> str:
         raise _invalid(_CONTEXT, f"{_CONTEXT} must have at most {_CONTEXT_CHARACTERS_MAX} characters.")
     try:
         pairs = json.loads(b64decode(text, validate=True).decode())
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pairs = None
     if not isinstance(pairs, dict) or not all(isinstance(value, str) for value in pairs.values()):
         raise _invalid(_CONTEXT, f"{_CONTEXT} must be the base64 encoding of a JSON object whose values are strings.")

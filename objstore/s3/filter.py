@@ -337,5 +337,5 @@ def _has_owner(environ: Environ, bucket: str) -> bool:
     names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
     try:
         return names is not None and names.owner(environ, bucket) is not None
-    except (Damaged, RetryNeeded):
+    except Damaged, RetryNeeded:
         return False

@@ -92,7 +92,7 @@ def _tags_in_body(call: S3Call, most: int) -> Tags:
     """Parses and validates the tags in the request's body. Raises BadRequest or S3Error."""
     try:
         pairs = json.loads(call.body(_BODY_BYTES_MAX), object_pairs_hook=tuple)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pairs = None
     if not isinstance(pairs, tuple) or not all(isinstance(value, str) for _, value in pairs):
         raise BadRequest('Tags must be a JSON object with string values, such as {"project": "moon"}')

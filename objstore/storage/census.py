@@ -113,6 +113,6 @@ def _measured(directory: str) -> tuple[int, float]:
         names = os.listdir(directory)
         live = resolve(names)
         found = [os.lstat(f"{directory}/{name}") for name in {*names} - {*live.obsolete, *live.unexpected}]
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return 0, 0.0
     return sum(each.st_blocks for each in found) * BLOCK_BYTES, max((each.st_ctime for each in found), default=0.0)

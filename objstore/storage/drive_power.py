@@ -76,7 +76,7 @@ class PowerRecord:
             if signature != known_signature:
                 found = _parsed(beginning_around(self.path, 64))
                 self._known = signature, found
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return None
         return found
 

@@ -91,7 +91,7 @@ def _walk(
     """Yields each entry below a directory, and whether it is a superseded file of an object."""
     try:
         names = os.listdir("/".join((drive, *parent)))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return
     except PermissionError:
         if _use_of(parent or ("",), policies)[0] is FileUse.BOOKKEEPING:
@@ -107,7 +107,7 @@ def _walk(
             continue
         try:
             status = os.lstat("/".join((drive, *parts)))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             continue
         if parts >= first:
             yield parts, status, name in superseded

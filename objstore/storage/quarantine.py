@@ -45,6 +45,6 @@ def quarantined(device: str | Path) -> dict[str, int]:
             for entry in entries:
                 if entry.is_dir(follow_symlinks=False):
                     found[entry.name] = len(os.listdir(entry.path))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         pass
     return found

@@ -28,7 +28,7 @@ def old_temporaries(directory: str, now: Timestamp, age_s: float) -> list[str]:
     """
     try:
         names = os.listdir(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
     return [path for name in names if _is_old(path := f"{directory}/{name}", now, age_s)]
 

@@ -75,7 +75,7 @@ def decode_many(body: bytes) -> dict[str, AccountUpdate]:
         found = json.loads(body)
         if all(name.encode() and all(type(each) is str for each in row.values()) for name, row in found.items()):
             return {name: decode(row.get) for name, row in found.items()}
-    except (ValueError, AttributeError, RecursionError):
+    except ValueError, AttributeError, RecursionError:
         pass
     raise BadRequest("Invalid JSON: expected the headers of each container's row")
 

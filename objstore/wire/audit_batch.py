@@ -42,5 +42,5 @@ def unpacked_batch(content: str) -> bytes | None:
     """Returns the lines in an entry's etag column, or None if they cannot be read."""
     try:
         return zlib.decompress(base64.b64decode(json.loads(content)["lines"]))
-    except (ValueError, KeyError, TypeError, zlib.error):
+    except ValueError, KeyError, TypeError, zlib.error:
         return None

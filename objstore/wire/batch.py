@@ -59,7 +59,7 @@ def parse_request(body: bytes) -> list[BatchItem]:
     """Parses a request body. Raises BadRequest, in which case no item is executed."""
     try:
         items = [BatchItem(*row) for row in json.loads(body)]
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         raise BadRequest(_EXPECTED) from None
     if not 0 < len(items) <= REQUESTS_AT_MOST:
         raise BadRequest(f"{len(items)} requests; expected 1 to {REQUESTS_AT_MOST}")

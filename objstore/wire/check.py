@@ -174,7 +174,7 @@ def decode_request(body: bytes) -> tuple[CheckOperation, dict[str, Any]]:
     try:
         operation, arguments = json.loads(body)
         return CheckOperation(operation), dict(arguments)
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         raise BadRequest(f"The body of {CHECK} is not an operation with its arguments.") from None
 
 

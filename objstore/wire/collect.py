@@ -58,7 +58,7 @@ def parse_request(body: bytes) -> list[CollectItem]:
     try:
         rows = json.loads(body)
         wanted = [CollectItem(*row) for row in rows]
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         raise BadRequest("expected a JSON list of [partition, name, etag, size]") from None
     if not 0 < len(wanted) <= OBJECTS_AT_MOST:
         raise BadRequest(f"{len(wanted)} objects; expected 1 to {OBJECTS_AT_MOST}")

@@ -238,7 +238,7 @@ def redirect_of(headers: Mapping[str, str]) -> Redirect | None:
         else:
             path = text_of(location)
         timestamp = Timestamp.parse(headers.get("x-backend-redirect-timestamp", ""))
-    except (UnicodeError, InvalidName, InvalidTimestamp):
+    except UnicodeError, InvalidName, InvalidTimestamp:
         return None
     parts = path.split("/", 3)
     if len(parts) != 4 or parts[0] or not all(parts[1:]):

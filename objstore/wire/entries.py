@@ -116,7 +116,7 @@ class EntryPage(NamedTuple):
             head, listed, lowest, of_null, greatest = json.loads(data)
             states, null = ({int(at): EntryState(state) for at, state in each} for each in (listed, of_null))
             return cls(KeyHead.parse(head), states, int(lowest), null, int(greatest))
-        except (ValueError, TypeError, AttributeError, BadRequest):
+        except ValueError, TypeError, AttributeError, BadRequest:
             return None
 
 

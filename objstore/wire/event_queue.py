@@ -98,7 +98,7 @@ def queued_event(target: str, row: Mapping[str, Any]) -> QueuedEvent:
     try:
         content = json.loads(row["hash"])
         event = ObjectEvent(**{name: content[name] for name in ObjectEvent._fields if name in content})
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         event = None
     return QueuedEvent(target, row["name"], event, row["content_type"] == _INTENT)
 

@@ -235,7 +235,7 @@ def preferences_in(header: Header) -> list[Preference] | None:
         return None
     try:
         return [Preference(Timestamp.parse(each["timestamp"]), set(each["exclude"])) for each in json.loads(text)]
-    except (ValueError, InvalidTimestamp, AttributeError, KeyError, TypeError, RecursionError):
+    except ValueError, InvalidTimestamp, AttributeError, KeyError, TypeError, RecursionError:
         raise BadRequest(
             f'{title(PREFERENCES)} is {text[:80]!r}; expected a JSON list of {{"timestamp": …, "exclude": […]}}'
         ) from None

@@ -67,7 +67,7 @@ class RowQuery(NamedTuple):
             cursors = {name: int(cursor) for name, cursor in sent["cursors"].items()}
             names = [name.encode().decode() for name in sent["names"]]
             return cls(cursors, int(sent["lanes"]), int(sent["limit"]), bool(sent["is_count"]), names)
-        except (ValueError, TypeError, KeyError, AttributeError, OverflowError, RecursionError):
+        except ValueError, TypeError, KeyError, AttributeError, OverflowError, RecursionError:
             raise BadRequest(f"The body of {FEED} is not a query.") from None
 
 

@@ -159,7 +159,7 @@ def removed_in(body: bytes) -> list[str]:
     """Parses the response to a report of counts. The body of any other server names no shard."""
     try:
         found = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return []
     return [name for name in found if isinstance(name, str)] if isinstance(found, list) else []
 

@@ -127,5 +127,5 @@ class FrameScanner:
 def _parsed(head: bytes) -> Any:
     try:
         return _from_json(head.decode("ascii"))[0]
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise BadFrame("the head of a frame is not ASCII JSON") from None

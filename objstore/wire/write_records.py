@@ -209,5 +209,5 @@ def reported_row(headers: Mapping[str, str]) -> str | None:
     """
     try:
         return to_json(json.loads(headers[ROW]))
-    except (KeyError, ValueError, RecursionError):
+    except KeyError, ValueError, RecursionError:
         return None

@@ -26,7 +26,7 @@ def write(name, bucket, clients, stop):
             sys.exit()
         try:
             return getattr(clients[0], method)(Bucket=bucket, **arguments)
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             clients.reverse()
             return None
 

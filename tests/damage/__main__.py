@@ -87,7 +87,7 @@ def _table(runs: list[_Run]) -> Iterator[str]:
     rows = [("layout", "damage", "structure", "violation", "state", "runs", "first seeds"), *rows] * bool(rows)
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     yield ""
-    yield from ("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    yield from ("  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows)
 
 
 def _totals(runs: list[_Run]) -> Iterator[str]:

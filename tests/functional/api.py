@@ -139,7 +139,7 @@ class User:
         for attempt in (1, 2):
             try:
                 return self._exchange(method, target, sent, body, is_chunked)
-            except (http.client.RemoteDisconnected, BrokenPipeError, ConnectionResetError):
+            except http.client.RemoteDisconnected, BrokenPipeError, ConnectionResetError:
                 # A kept connection may have been closed meanwhile; a body that is an iterator cannot be sent again.
                 self.close()
                 if attempt == 2 or is_chunked:

@@ -144,7 +144,7 @@ def answered(swift, proxy, container, request):
     before = proxy.cpu_s()
     try:
         answer = asks._exchange(method, path, sent, body, False)
-    except (http.client.IncompleteRead, http.client.RemoteDisconnected, ConnectionError):
+    except http.client.IncompleteRead, http.client.RemoteDisconnected, ConnectionError:
         asks.close()  # An answer that breaks off says by that what it has to say; the next one shows who still lives.
         return
     assert answer.status < 500 or answer.status in REFUSED, answer
@@ -180,7 +180,7 @@ def test_anything_on_a_connection(swift, proxy, pieces):
             connection.sendall(b"".join(pieces))
             connection.shutdown(socket.SHUT_WR)
             answer = b"".join(iter(lambda: connection.recv(65536), b""))
-        except (ConnectionResetError, BrokenPipeError):
+        except ConnectionResetError, BrokenPipeError:
             answer = b""
     assert not answer or answer.startswith(b"HTTP/1.1 ")
     if answer:

@@ -67,7 +67,7 @@ class Rings:
     def _check(self, has_arrived, is_lost):
         before, after = self.ring, load(self.path)
         if not is_lost:
-            assert min(map(sub, self._failed_nodes(after), self._failed_nodes(before))) >= 0
+            assert min(map(sub, self._failed_nodes(after), self._failed_nodes(before), strict=False)) >= 0
         for partition in range(after.partition_count):
             old, new = ([name_of(ring, row[partition]) for row in ring.rows] for ring in (before, after))
             assert len(set(new)) == self.scheme.fragment_count

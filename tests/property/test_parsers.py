@@ -150,7 +150,7 @@ def test_manifests_of_clients(body):
     with bounds.a_second():
         try:
             found = client_manifest.parse(data, "/c/own", 1000)
-        except (client_manifest.NotAManifest, client_manifest.TooManySegments, client_manifest.BadEntries):
+        except client_manifest.NotAManifest, client_manifest.TooManySegments, client_manifest.BadEntries:
             return
     assert found and any(segment.data is None for segment in found)
 

@@ -101,7 +101,7 @@ def test_a_body_in_chunks(framed, size):
     try:
         data = body.read()
         body.finish()
-    except (BadRequest, S3Error):
+    except BadRequest, S3Error:
         assert body.problem is not None and body.refusal() is not None
     else:
         assert len(data) == size and body.checksum is not None

@@ -87,7 +87,7 @@ def exchange(address: tuple[str, int], request: Outgoing, *, timeout_s: float = 
 def _send(sock: socket.socket, data: bytes) -> None:
     try:
         sock.sendall(data)
-    except (BrokenPipeError, ConnectionResetError):
+    except BrokenPipeError, ConnectionResetError:
         pass  # answered early and closed; the answer is still in our receive queue
 
 

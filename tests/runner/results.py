@@ -26,7 +26,7 @@ def commit(root=ROOT):
         new_files = filter(None, _git(root, "ls-files", "-z", "--others", "--exclude-standard").decode().split("\0"))
         changes = _git(root, "diff", "--binary", "HEAD")
         changes += b"".join(name.encode() + (root / name).read_bytes() for name in new_files)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return NO_COMMIT
     return f"{head}+{hashlib.sha256(changes).hexdigest()[:8]}" if changes else head
 
@@ -37,7 +37,7 @@ def commits_since(first, root=ROOT):
         first = _git(root, "rev-parse", "--verify", "--end-of-options", f"{first}^{{commit}}").decode().strip()
         _git(root, "merge-base", "--is-ancestor", first, "HEAD")
         return {first, *_git(root, "rev-list", "--ancestry-path", f"{first}..HEAD").decode().split()}
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         raise ValueError(f"{first} is neither the checkout's commit nor one of its ancestors") from None
 
 

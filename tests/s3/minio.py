@@ -63,7 +63,7 @@ def _is_ready(address: tuple[str, int]) -> bool:
     try:
         connection.request("GET", "/minio/health/cluster")
         return connection.getresponse().status == 200
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False
     finally:
         connection.close()

@@ -141,7 +141,7 @@ class Values:
 def _same_moment(expected: str, got: str) -> bool:
     try:
         return datetime.fromisoformat(expected) == datetime.fromisoformat(got)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
 
 

@@ -135,5 +135,5 @@ class LockingClients:
         try:
             with eventlet.Timeout(_TIMEOUT_S):
                 return self._world.proxies[proxy].process.run(request, self._sites[proxy])
-        except (GreenletExit, Ended, eventlet.Timeout):
+        except GreenletExit, Ended, eventlet.Timeout:
             return None

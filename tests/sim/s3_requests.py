@@ -79,7 +79,7 @@ class S3Requests:
         try:
             with eventlet.Timeout(_TIMEOUT_S):
                 answer = proxy.process.run(request, self._sites[proxy.name][1])
-        except (GreenletExit, Ended, eventlet.Timeout):
+        except GreenletExit, Ended, eventlet.Timeout:
             return None
         HOST.trace(f"{proxy.name} {text}: {answer.status} {answer.body[:300] if answer.status > 399 else ''}")
         return answer

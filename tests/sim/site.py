@@ -122,7 +122,7 @@ class SimSite:
             try:
                 with eventlet.Timeout(_PATIENCE_S):
                     answer = proxy.process.run(request)
-            except (GreenletExit, Ended, eventlet.Timeout):
+            except GreenletExit, Ended, eventlet.Timeout:
                 pass
         version = answer and answer.headers.get("x-amz-version-id")
         HOST.trace(
@@ -187,5 +187,5 @@ class SimSite:
     def _observed(self, ask: Callable[[], _T]) -> _T | None:
         try:
             return self._observer.run(ask)
-        except (ReplicationUnavailable, SourceUnavailable):
+        except ReplicationUnavailable, SourceUnavailable:
             return None

@@ -85,7 +85,7 @@ def is_alive(pid: int) -> bool:
     """Returns whether a process exists and is not a zombie."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     return stat.rpartition(")")[2].split()[0] != "Z"
 
@@ -349,7 +349,7 @@ class Cluster:
         """Returns the supervisor's status, or None if the cluster is not running."""
         try:
             return control.send_command(self.directory.run, {"do": "status"})
-        except (control.NotRunning, FileNotFoundError):
+        except control.NotRunning, FileNotFoundError:
             return None
 
     def pids(self, node: str | None = None, role: str | None = None) -> list[int]:

@@ -96,7 +96,7 @@ def hash_directories(top: str) -> Iterator[tuple[str, str, str]]:
 def listed(directory: str) -> list[str]:
     try:
         return os.listdir(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
 
 

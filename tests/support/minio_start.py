@@ -94,5 +94,5 @@ class Container:
 def quietly(condition):
     try:
         return condition()
-    except (OSError, HTTPException, AssertionError):  # The last is a connection that ended without a response.
+    except OSError, HTTPException, AssertionError:  # The last is a connection that ended without a response.
         return False

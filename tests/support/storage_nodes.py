@@ -289,7 +289,7 @@ class Away:
         shutil.rmtree(self._kept, ignore_errors=True)
         try:
             shutil.copytree(self._objects, self._kept)
-        except (shutil.Error, FileNotFoundError):
+        except shutil.Error, FileNotFoundError:
             return False
         return True
 

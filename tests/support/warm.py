@@ -53,7 +53,7 @@ class Command:
             self._watcher.settimeout(timeout)
             try:
                 said = self._watcher.recv(20)
-            except (BlockingIOError, TimeoutError):
+            except BlockingIOError, TimeoutError:
                 raise subprocess.TimeoutExpired(f"pid {self.pid}", timeout or 0) from None
             self._watcher.close()
             # A killed watcher reports nothing, and the command dies with it.

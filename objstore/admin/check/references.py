@@ -98,7 +98,7 @@ def meaning_of(
             use = _noncurrent_use(entry.position, bucket.sysmeta)
         segments = _segments(found, manifest)
         references = (*_references(path, headers, stub, segments, bucket), *(segments or ()))
-    except (ValueError, TypeError, KeyError, AttributeError):
+    except ValueError, TypeError, KeyError, AttributeError:
         return ObjectMeaning(SpaceUse.CURRENT, is_opaque=True)
     if (delete_at := headers.get(_DELETE_AT, "")).isdecimal() and int(delete_at) <= bucket.now_s:
         # The expirer removes the object and its targets in any order.

@@ -100,5 +100,5 @@ def parsing(what: str) -> Iterator[None]:
         yield
     except UndecryptableBody as error:
         raise ClientError(f"{what} cannot be decrypted: {error}") from None
-    except (ValueError, TypeError, LookupError, AttributeError, RecursionError, OverflowError):
+    except ValueError, TypeError, LookupError, AttributeError, RecursionError, OverflowError:
         raise ClientError(f"{what} has an unexpected format") from None

@@ -310,7 +310,7 @@ def _segments(manifest: bytes) -> list[str]:
     """Returns the paths in a raw manifest. Raises ClientError."""
     try:
         return list({f"/{each['path'].lstrip('/')}": None for each in json.loads(manifest) if "path" in each})
-    except (ValueError, TypeError, AttributeError, RecursionError):
+    except ValueError, TypeError, AttributeError, RecursionError:
         raise NotCopyable("the manifest cannot be parsed") from None
 
 

@@ -180,7 +180,7 @@ def _verification(directory: ClusterDirectory, here: Fields, others: NodeRespons
     try:
         members = read_members(directory.etc)
         missing = {*others.problems, *(node.name for node in (members.nodes if members else ()))} - reported
-    except (DomainError, OSError):
+    except DomainError, OSError:
         missing = {"the other nodes"}
     return combined_verification([*parts, VerificationSummary(unknown=tuple(missing))])
 
@@ -272,7 +272,7 @@ def _missing_copies(
     try:
         rings, policies = RingAdmin(directory).rings, configured_policies(directory)
         return tuple(available_replica_counts(rings, lost, strong_rings(directory), policies, stale))
-    except (DomainError, ConfigError, OSError):
+    except DomainError, ConfigError, OSError:
         return ()  # Problems with the rings are already among the reasons.
 
 

@@ -87,7 +87,7 @@ def _errors(directory: ClusterDirectory) -> dict[Drive, int]:
 def _leaving(directory: ClusterDirectory) -> Mapping[Drive, int]:
     try:
         return left_to_move(RingAdmin(directory))
-    except (DomainError, ConfigError, OSError):
+    except DomainError, ConfigError, OSError:
         return {}  # Problems with the rings and the configuration are already among the reasons.
 
 

@@ -140,7 +140,7 @@ class ProgressMonitor:
             began_s = time.process_time()
             try:
                 self.poll(pause_s)
-            except (DomainError, ConfigError, OSError):
+            except DomainError, ConfigError, OSError:
                 continue  # Status reports the problems with these files.
             except Exception:  # The loop must survive a failed poll.
                 _log.exception("unexpected error")

@@ -80,7 +80,7 @@ def _spans_of(response: Fields, name: str = "spans") -> list[HistoryInterval]:
             HistoryInterval(int(began_s), int(minutes), Minute() + Minute.of([float(number) for number in numbers]))
             for began_s, minutes, *numbers in spans or ()
         ]
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise BadFields("requests: expected time spans with counters; the node may run a different release") from None
 
 

@@ -120,7 +120,7 @@ def _parsed(report: Fields) -> tuple[list[ContainerSize], bool]:
             ContainerSize(str(account), str(name), str(changed), bool(is_deleted), int(size), int(count), str(creator))
             for account, name, changed, is_deleted, size, count, creator, *_ in report.plain()["containers"]
         ]
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         raise BadFields("buckets: expected seven values for each container") from None
     return replicas, report.truth("is_complete")
 

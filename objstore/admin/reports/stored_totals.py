@@ -56,7 +56,7 @@ def _parsed(report: Fields) -> tuple[Partitions, bool]:
     try:
         rows = report.object("partitions").plain().items()
         return {name: StoredTotals(*map(int, numbers)) for name, numbers in rows}, report.truth("is_complete")
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise BadFields("totals: expected three numbers for each partition") from None
 
 
@@ -88,7 +88,7 @@ def _of_drive(drive: Path, until_s: float) -> tuple[Partitions, bool]:
                     return found, False
                 try:
                     found[name] = found.get(name, StoredTotals()).plus(account_totals(str(file)))
-                except (sqlite3.Error, Busy, MissingStat):
+                except sqlite3.Error, Busy, MissingStat:
                     is_complete = False
     except OSError:
         return found, False

@@ -77,7 +77,7 @@ def _parsed(report: Fields) -> UsageRows:
             for kind in (USER, BUCKET)
             if kind in report
         }
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise BadFields("usage: expected counters for each name") from None
 
 

@@ -280,7 +280,7 @@ def statements_of(text: str) -> list[Mapping[str, Any]]:
         content = json.loads(text, object_pairs_hook=unique_keys)
     except json.JSONDecodeError as error:
         raise BadRequest(f"Policies must be valid JSON: {_syntax_problem(error)}") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise BadRequest("A policy must be a JSON object.") from None
     if not isinstance(content, dict):
         raise BadRequest("A policy must be a JSON object.")

@@ -25,7 +25,7 @@ def in_aws_syntax(text: str) -> str:
     """Returns the text itself if nothing needs to change, or if it is not a JSON object. Raises BadRequest."""
     try:
         given = json.loads(text, object_pairs_hook=unique_keys)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
     if not isinstance(given, dict):
         return text

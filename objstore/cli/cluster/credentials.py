@@ -44,6 +44,6 @@ def certificate_to_trust(server: ServerFile) -> str:
     path = os.path.abspath(server.settings.cert_file)
     try:
         chain = x509.load_pem_x509_certificates(Path(path).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     return path if any(each.issuer == each.subject for each in chain) else ""

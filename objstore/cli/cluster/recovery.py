@@ -89,7 +89,7 @@ def announce_recovery_key(directory: ClusterDirectory, terminal: Terminal, *, sh
         key = create_recovery_key(directory.etc, Fs())
         kinds = {each.kind: len(each.value) for each in directory_secrets(directory)}
         paths = [path for node in drive_places.node_places(directory) for path in node.paths]
-    except (OSError, ConfigError):  # A full directory must start, and the start reports invalid files.
+    except OSError, ConfigError:  # A full directory must start, and the start reports invalid files.
         return
     if all(path.is_relative_to(directory.root) and not path.is_symlink() for path in paths):
         return
@@ -145,7 +145,7 @@ def _replace_outdated(directory: ClusterDirectory, given: Sequence[Path], termin
             if drive.copy is not None and (record is None or drive.copy.generation > record.generation)
         }
         own = EtcSnapshot.take(directory.etc) if newer else None
-    except (ConfigError, DomainError):  # The check of the whole configuration reports this.
+    except ConfigError, DomainError:  # The check of the whole configuration reports this.
         return None
     copies = {path: each.copy for path, each in newer.items() if own and each.copy and own.is_origin_of(each.copy)}
     newest = max(copies.values(), key=lambda header: header.generation, default=None)

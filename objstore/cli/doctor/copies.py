@@ -22,7 +22,7 @@ def copy_warnings(directory: ClusterDirectory) -> Iterator[DoctorFinding]:
     try:
         own = EtcSnapshot.take(directory.etc).header
         found = survey([path for node in node_places(directory) for path in node.paths], _DEADLINE_S)
-    except (ConfigError, DomainError, OSError):
+    except ConfigError, DomainError, OSError:
         return
     outdated = [
         f"{path.parent.name}/{path.name}"

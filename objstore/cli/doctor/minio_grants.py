@@ -19,7 +19,7 @@ def minio_grants_offer(etc: Path, proxy_conf: Path) -> Iterator[DoctorFinding]:
         section = filter_section(proxy, "s3api")
         has_minio_defaults = section and boolean.parse(proxy.pairs(section).get("minio_defaults", ""))
         is_decided = "minio_grants" in read_ini(etc / FILE_NAME, encoding="latin-1").entries(OWN_SECTION)
-    except (ConfigError, ValueError):
+    except ConfigError, ValueError:
         return  # Other checks report these.
     if has_minio_defaults and not is_decided:
         yield DoctorFinding(

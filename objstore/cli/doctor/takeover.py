@@ -18,7 +18,7 @@ def takeover_warnings(directory: ClusterDirectory) -> Iterator[DoctorFinding]:
         paths = [Path(path).resolve() for node in node_places(directory) for path in node.paths]
         named = [each.parent for path in paths for each in (path, path.parent) if each.name == OWN_FOLDER]
         reason = TakeoverFiles(named).reason_to_keep()
-    except (ConfigError, OSError):
+    except ConfigError, OSError:
         return  # Other checks report these.
     if reason:
         yield DoctorFinding("import", reason, "copy the missing data from a running MinIO before you remove its files")

@@ -84,7 +84,7 @@ def _mc_alias(alias: str, environ: Mapping[str, str]) -> ImportSource:
         return _s3(
             entry["url"], S3Credentials(entry["accessKey"], entry["secretKey"], entry.get("sessionToken", "")), ""
         )
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         raise CommandError(f"{path} is not a configuration file of mc with a URL and keys for {alias!r}") from None
 
 

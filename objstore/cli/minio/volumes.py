@@ -53,7 +53,7 @@ class MinioVolumes:
                 lambda: peer_list.own_entry(peer_list.resolve(self.peers), socket.gethostname())
             )
             return self.drives[host.lower()]
-        except (DomainError, KeyError):
+        except DomainError, KeyError:
             raise CommandError(
                 f"the hosts have different drives; set OBJSTORE_PEER_NAME to this one of {', '.join(self.peers)}"
             ) from None

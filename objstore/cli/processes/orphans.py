@@ -89,7 +89,7 @@ def _signalled(one: ProcessInfo, number: signal.Signals, terminal: Terminal) -> 
 def _signal(text: str) -> signal.Signals:
     try:
         return signal.Signals(int(text)) if text.isdigit() else signal.Signals[f"SIG{text.upper().removeprefix('SIG')}"]
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise argparse.ArgumentTypeError(f"{text!r}: expected a signal, such as TERM or 15") from None
 
 

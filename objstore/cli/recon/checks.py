@@ -329,7 +329,7 @@ def _side(off_s: float) -> str:
 def _when(seconds: float) -> str:
     try:
         return time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(seconds))
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return f"{seconds:.0f}"
 
 

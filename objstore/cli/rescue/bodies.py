@@ -106,7 +106,7 @@ class ObjectBodies:
         try:
             for entry in json.loads(body.getvalue()):
                 yield self._listed_part(_account(manifest), entry, depth)
-        except (ValueError, KeyError, TypeError, RecursionError):
+        except ValueError, KeyError, TypeError, RecursionError:
             raise NotRescued("its manifest is invalid") from None
 
     def _listed_part(self, account: str, entry: Any, depth: int) -> _Part:

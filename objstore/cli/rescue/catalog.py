@@ -213,7 +213,7 @@ def _opened(places: Iterable[WritePlace]) -> Iterator[tuple[WritePlace, Salvaged
     for place in places:
         try:
             yield place, inspection.open_write(place)
-        except (DamagedObject, OSError):
+        except DamagedObject, OSError:
             continue
 
 

@@ -89,7 +89,7 @@ def _decoded(found: FoundObject) -> Iterator[memoryview]:
             yield from decoder.decode(fragments)
     except (BadFragment, ErasureUnavailable) as error:
         raise NotRescued(str(error)) from None
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise NotRescued("its metadata has no valid erasure coding scheme") from None
 
 
@@ -103,6 +103,6 @@ def _intact(
             try:
                 data = archive.read(layout.archive_offset(number), layout.fragment_size(number))
                 found[index] = decoder.verify(number, index, data)
-            except (BadFragment, OSError):
+            except BadFragment, OSError:
                 continue
     return list(found.values())

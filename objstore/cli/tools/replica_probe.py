@@ -233,7 +233,7 @@ def _rows(body: bytes) -> list[ReplicaListingRow] | None:
     try:
         items = json.loads(body)
         return [ReplicaListingRow(str(item["name"]), str(item.get("hash", ""))) for item in items]
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         return None
 
 

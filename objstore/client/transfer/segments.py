@@ -113,7 +113,7 @@ def read_manifest(body: bytes) -> list[ManifestSegment]:
             piece = _piece(stored, start)
             start += piece.size_bytes
             found.append(piece)
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         raise ClientError("the manifest cannot be parsed") from None
     return found
 

@@ -78,7 +78,7 @@ class RecordPage:
             return cls(
                 records, dict(plain["cursors"]), int(plain["missed"]), bool(plain["more"]), dict(plain["problems"])
             )
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             raise BadFields("expected a page of records; the node may run a different release") from None
 
     def to_json(self) -> dict[str, Any]:

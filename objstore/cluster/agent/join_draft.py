@@ -85,6 +85,6 @@ def load_state(draft: Path) -> JoinState | None:
         )
     except FileNotFoundError:
         return None
-    except (OSError, BadFields, members_file.MembersError):
+    except OSError, BadFields, members_file.MembersError:
         # The file is unreadable or incomplete, so the join starts again and needs a new token.
         return None

@@ -508,7 +508,7 @@ class Agent:
         def read() -> T:
             try:
                 return look(me.name)
-            except (DomainError, ConfigError, OSError):
+            except DomainError, ConfigError, OSError:
                 return unknown  # Status reports the problem with these files.
 
         key = f"{self._directory.root}: {look.__name__}"

@@ -128,7 +128,7 @@ class Succession:
         coordinator = self._membership.members.holding
         try:
             self._calls.members(peer_of(coordinator))
-        except (ChannelError, MembersError):
+        except ChannelError, MembersError:
             return
         raise MembersError(f"{coordinator.name} is responding, so it is not lost; run the command without --lost")
 

@@ -109,7 +109,7 @@ def require_own_address(host: str, addresses: Mapping[str, Sequence[str]]) -> No
 def _addresses(host: str) -> list[str]:
     try:
         return [str(entry[4][0]) for entry in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return []
 
 

@@ -57,7 +57,7 @@ def read_key(etc: Path) -> PeerKey | None:
     """Returns the stored key, or None if there is no valid one. Raises OSError."""
     try:
         key = bytes.fromhex((etc / FILE_NAME).read_text(encoding="ascii"))
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None
     return PeerKey(key) if len(key) == _KEY_BYTES else None
 

@@ -73,7 +73,7 @@ class Convergence:
                 return 0
             is_backfilled = (self.drives or NodeDriveMonitor(self.directory, self.clock)).is_backfilled(self.node)
             return manifest.version if is_backfilled and path.stat().st_mtime == installed_s else 0
-        except (OSError, InvalidManifest, ConfigError, RingFileError, members.MembersError):
+        except OSError, InvalidManifest, ConfigError, RingFileError, members.MembersError:
             return 0
 
     def layout(self) -> LayoutReport:
@@ -89,7 +89,7 @@ class Convergence:
                 abs(self.clock.now().seconds - installed_s) >= CHECK_INTERVAL_S,
             )
             return LayoutReport(manifest.version if is_loaded and path.stat().st_mtime == installed_s else 0, behind)
-        except (OSError, DomainError, ConfigError):
+        except OSError, DomainError, ConfigError:
             return LayoutReport()
 
     def _is_since(self, since_s: float) -> bool:

@@ -121,7 +121,7 @@ def _pending_names(device: Path) -> Iterator[str]:
             for suffix in os.listdir(device / top):
                 try:
                     yield from os.listdir(device / top / suffix)
-                except (FileNotFoundError, NotADirectoryError):  # The updater removes directories that it has emptied.
+                except FileNotFoundError, NotADirectoryError:  # The updater removes directories that it has emptied.
                     continue
 
 

@@ -55,7 +55,7 @@ def read_report(cache: Path) -> tuple[int, list[DriveReport]]:
     try:
         fields = Fields(recon.read(recon.recon_file(cache, _KIND)), _KIND)
         return fields.number("pid"), [DriveReport.parse(each) for each in fields.objects("drives", ROWS_MAX)]
-    except (OSError, BadFields):
+    except OSError, BadFields:
         return 0, []
 
 

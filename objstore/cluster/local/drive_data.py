@@ -21,7 +21,7 @@ def sample_files(drive: Path, secrets: HashSecrets) -> Iterator[tuple[Path, bool
         for file in islice(drive.glob(pattern), _FILES_CHECKED):
             try:
                 yield file, secrets.hash_path(*names_in(file)) == file.stem.partition("_")[0]
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 continue
     for file, name, hash_hex in sample_names(drive, _FILES_CHECKED):
         try:

@@ -153,5 +153,5 @@ def _mark_in_sync(directory: ClusterDirectory, policy: Policy, fs: Fs) -> None:
                 drives.path(device.device)
                 if store.version(device.device) == (0, 0) and store.ballot(device.device) is not None:
                     store.write(fs, device.device, state)
-            except (DomainError, OSError):
+            except DomainError, OSError:
                 continue

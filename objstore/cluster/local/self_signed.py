@@ -167,7 +167,7 @@ def _if_current(path: Path, key: ec.EllipticCurvePrivateKey, now: datetime) -> x
     """Returns the certificate in a file if it belongs to the key and needs no renewal."""
     try:
         found = x509.load_pem_x509_certificates(path.read_bytes())[0]
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None
     is_valid = found.not_valid_before_utc <= now < found.not_valid_after_utc - RENEW_BEFORE
     return found if is_valid and found.public_key() == key.public_key() else None

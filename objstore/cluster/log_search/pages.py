@@ -118,7 +118,7 @@ class LogPage:
                 fields.truth("has_gap"),
                 fields.truth("has_more"),
             )
-        except (AttributeError, KeyError, OverflowError, TypeError, ValueError):
+        except AttributeError, KeyError, OverflowError, TypeError, ValueError:
             raise BadFields("expected a page of log lines; the node may run a different release") from None
 
     def to_json(self) -> dict[str, Any]:

@@ -97,7 +97,7 @@ def query_server(address: Address, request: str, timeout_s: float) -> BoundedRes
     (method, path), deadline = request.split(" ", 1), time.monotonic() + timeout_s
     try:
         response = exchange_once(address, method, path, {}, deadline=deadline, body_max=_RESPONSE_BYTES_MAX)
-    except (OSError, ChannelError):
+    except OSError, ChannelError:
         return None
     return response if response.status == HTTPStatus.OK else None
 
@@ -107,7 +107,7 @@ def parsed(body: bytes) -> Digests | None:
     invalid."""
     try:
         value = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if not isinstance(value, dict) or not all(isinstance(each, str) for each in value.values()):
         return None

@@ -80,7 +80,7 @@ class LocalStepScheduler:
         """Returns whether the node's object server accepts connections, and the node's unavailable drives."""
         try:
             drives = NodeDriveMonitor(self._directory, self._clock).unavailable(node.name)
-        except (DomainError, ConfigError, OSError):
+        except DomainError, ConfigError, OSError:
             drives = ()
         try:
             socket.create_connection((node.ip, node.port("object")), _PROBE_TIMEOUT_S).close()

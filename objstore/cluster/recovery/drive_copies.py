@@ -68,7 +68,7 @@ def read_record(directory: ClusterDirectory) -> GenerationRecord | None:
         if of_etc != _DELIBERATE and int(of_etc) < int(generation):
             return None
         return GenerationRecord(int(generation), digest, int(after), int(before))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 
@@ -192,7 +192,7 @@ class CopyWriter:
                 copy = read_copy(drive)
                 self._known[drive] = stamp, copy.header if copy and self._snapshot.is_origin_of(copy.header) else None
             return [self._known[drive][1]]
-        except (OSError, UnusableCopy):
+        except OSError, UnusableCopy:
             return [None]
 
     def _write(self, drive: Path, data: bytes) -> str:

@@ -229,6 +229,6 @@ def _links(directory: ClusterDirectory, nodes: Sequence[NodePlaces]) -> Iterator
 def _remembered(directory: ClusterDirectory) -> dict[str, str]:
     try:
         found = json.loads((directory.etc / LINKS_FILE).read_bytes())
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return {}
     return {key: target for key, target in found.items() if isinstance(target, str)} if isinstance(found, dict) else {}

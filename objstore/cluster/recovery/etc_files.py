@@ -88,7 +88,7 @@ def _entries(content: bytes) -> Iterator[tuple[str, int, bytes | None]]:
             entry = files.object(name)
             data = base64.b64decode(entry.long_text("data", BYTES_MAX)) if "data" in entry else None
             yield name, entry.number("mode", 0, 0o777), data
-    except (BadFields, ValueError, zlib.error):
+    except BadFields, ValueError, zlib.error:
         raise UnusableCopy("has invalid content") from None
 
 

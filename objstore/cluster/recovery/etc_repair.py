@@ -62,7 +62,7 @@ def _drives_of(directory: ClusterDirectory) -> list[Path]:
     usual = sorted([*directory.nodes.glob("*/*"), *directory.root.glob("drives/*")])
     try:
         return [*usual, *(path for node in node_places(directory) for path in node.paths)]
-    except (ConfigError, DomainError, OSError):
+    except ConfigError, DomainError, OSError:
         return usual
 
 
@@ -89,7 +89,7 @@ def _opened_copies(drives: Iterable[Path], secrets: Sequence[SealingSecret]) -> 
 def _copy_on(drive: Path) -> SealedCopy | None:
     try:
         return read_copy(drive) or read_copy(drive / LINKED_DATA)
-    except (UnusableCopy, OSError):
+    except UnusableCopy, OSError:
         return None
 
 

@@ -93,7 +93,7 @@ class SealedCopy:
         for key in self._data_keys(secrets):
             try:
                 return AESGCM(key).decrypt(self.body[:_NONCE_BYTES], self.body[_NONCE_BYTES:], self.header_line)
-            except (InvalidTag, ValueError):
+            except InvalidTag, ValueError:
                 raise UnusableCopy("has been altered") from None
         return None
 

@@ -204,5 +204,5 @@ class InstalledRings:
                 known = signature, digest_of(path.read_bytes())
                 self._digests[name] = known
             return known[1]
-        except (OSError, RingFileError):
+        except OSError, RingFileError:
             return ""

@@ -95,7 +95,7 @@ def parsed_manifest(data: bytes, where: str) -> RingManifest:
     """Parses a manifest. Raises InvalidManifest with a message that begins with `where`."""
     try:
         value = json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise InvalidManifest(f"{where}: expected JSON") from None
     if not isinstance(value, dict):
         raise InvalidManifest(f"{where}: expected a JSON object")

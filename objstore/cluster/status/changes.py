@@ -23,7 +23,7 @@ def local_change(directory: ClusterDirectory) -> RingChange | None:
     """Returns the change of a single-machine cluster. Other clusters have it from the coordinator's view."""
     try:
         manifest = read_manifest(directory.etc, Fs())
-    except (InvalidManifest, OSError):
+    except InvalidManifest, OSError:
         return None
     if manifest is None or manifest.change is None:
         return None

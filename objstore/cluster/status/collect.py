@@ -243,7 +243,7 @@ def _probe(
     attempts = 2 if probed == "all" else 1
     try:
         return probe_drives(identity_of(load_cluster(directory.etc)), places, DRIVE_PROBE_S, attempts=attempts)
-    except (ConfigError, OSError):
+    except ConfigError, OSError:
         return {}
 
 
@@ -251,7 +251,7 @@ def _probe_patiently(directory: ClusterDirectory, late: Collection[DrivePlace]) 
     """Waits for drives on which requests depend for as long as a request would. A timeout then shows an outage."""
     try:
         results = probe_drives(identity_of(load_cluster(directory.etc)), late, NEEDED_DOWN_AFTER_S)
-    except (ConfigError, OSError):
+    except ConfigError, OSError:
         return {}
     late_places(directory.run, results, {}, time.time(), is_final=True)
     return results
@@ -274,7 +274,7 @@ def _member_names(directory: ClusterDirectory) -> tuple[dict[Address, str], str]
     """Returns the node of each storage server of a multi-node cluster, and the name of its ring coordinator."""
     try:
         members = read_members(directory.etc)
-    except (DomainError, OSError):  # The state of the other nodes is then reported as unknown.
+    except DomainError, OSError:  # The state of the other nodes is then reported as unknown.
         members = None
     if members is None:
         return {}, ""

@@ -90,5 +90,5 @@ def _parsed(entry: Any) -> DriveHardware | None:
     try:
         disks = (PhysicalDisk(*(str(disk[name]) for name in PhysicalDisk._fields)) for disk in entry["disks"])
         return DriveHardware(str(entry["mount_point"]), tuple(disks))
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         return None

@@ -58,7 +58,7 @@ def late_places(
 def _read(path: Path) -> dict[str, list[float]]:
     try:
         return {key: [float(first), float(last)] for key, (first, last) in json.loads(path.read_bytes()).items()}
-    except (OSError, ValueError, TypeError, AttributeError):
+    except OSError, ValueError, TypeError, AttributeError:
         return {}
 
 

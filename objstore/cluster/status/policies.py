@@ -121,7 +121,7 @@ def _is_growing(directory: ClusterDirectory, is_changing: bool) -> bool:
     """Returns whether a higher replica count is scheduled. Other nodes than the coordinator assume it of any change."""
     try:
         manifest = read_manifest(directory.etc, Fs())
-    except (InvalidManifest, OSError):
+    except InvalidManifest, OSError:
         return False
     if manifest is None:
         return False

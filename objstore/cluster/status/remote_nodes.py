@@ -106,7 +106,7 @@ def _complete_view(client: CoordinatorClient) -> ClusterView | None:
 def _ring_version(directory: ClusterDirectory) -> int | None:
     try:
         manifest = read_manifest(directory.etc, Fs())
-    except (InvalidManifest, OSError):
+    except InvalidManifest, OSError:
         return None
     return None if manifest is None else manifest.version
 

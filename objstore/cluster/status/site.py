@@ -22,7 +22,7 @@ def site_summary(directory: ClusterDirectory) -> dict[str, Any] | None:
         return None
     try:
         summary: dict[str, Any] = json.loads((directory.run / SUMMARY_FILE).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {"role": pairing.role, "text": f"this site is {pairing.role}", "problems": []}
     if time.time() - summary["at_s"] > _STALE_S:
         summary["problems"].insert(0, "this node does not follow the other site")

@@ -67,7 +67,7 @@ def parse(text: str) -> Token:
             raise ValueError
         version, token_id, secret, fingerprint = _HEAD.unpack(data[: _HEAD.size])
         address = data[_HEAD.size : -_CRC.size].decode()
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raise TokenError("is incomplete or damaged; copy the whole token that objstore node token printed") from None
     if version != _VERSION:
         raise TokenError(f"has version {version}, but this release supports only version {_VERSION}")

@@ -187,7 +187,7 @@ def _nonce(verifier: str) -> str:
 def _json_object(body: bytes) -> Mapping[str, Any]:
     try:
         content = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return content if isinstance(content, dict) else {}
 

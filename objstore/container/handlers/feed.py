@@ -27,7 +27,7 @@ def follow_rows(service: ContainerService, request: Request) -> Response:
         if not query.names:
             database.flush()  # A read would skip the pending rows if another writer held the lock.
         reply = database.read(read, fresh=False)
-    except (NotFound, Corrupt):
+    except NotFound, Corrupt:
         reply = RowReply()
     else:
         if reply.shards and len(database.files()) > 1:

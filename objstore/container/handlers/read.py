@@ -59,7 +59,7 @@ def head(service: ContainerService, request: Request) -> Response:
     media_type = media_type_of(request)
     try:
         state, _ = broker.view(lambda connection, state: None, is_complete=is_quorum_read(request))
-    except (NotFound, Corrupt):
+    except NotFound, Corrupt:
         return plain(HTTPStatus.NOT_FOUND, headers=NO_DATABASE.headers() | digest_headers(request, None))
     headers = backend_headers(state.info) | _digest_headers(request, state)
     if state.is_gone:
@@ -115,7 +115,7 @@ def get(service: ContainerService, request: Request) -> Response:
             headers |= {SEAL: str(page.seal)} if with_seal else {}
     except RowsRetired:
         return get(service, request)
-    except (NotFound, Corrupt):
+    except NotFound, Corrupt:
         return missing(None, digest_headers(request, None))
     body = page.body
     if is_compared:

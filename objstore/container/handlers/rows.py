@@ -90,7 +90,7 @@ def commit_records(service: ContainerService, lane: str, records: list[ReceivedR
     for record in records:
         try:
             row = object_row(tuple(record.fields))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             continue
         if row.name and row.size >= 0 and node.policies.by_index(row.storage_policy_index) is not None:
             rows[record] = row
@@ -101,7 +101,7 @@ def commit_records(service: ContainerService, lane: str, records: list[ReceivedR
         if needs_space:
             node.check_free_space_for(broker.database)
         broker.add_many(list(rows.values()))
-    except (DomainError, OSError):
+    except DomainError, OSError:
         return
     service.note_rows(path, broker)
     for record, row in rows.items():

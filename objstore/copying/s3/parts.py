@@ -34,7 +34,7 @@ def stated_layout(attributes: bytes, count: int, size_bytes: int) -> PartLayout 
     try:
         parts = response_document(attributes, root[1].decode() if root else "").iterfind("ObjectParts/Part")
         ends = list(accumulate(int(part.findtext("Size") or "") for part in parts))
-    except (ClientError, ValueError):
+    except ClientError, ValueError:
         return None
     return layout_of([0, *ends], count, size_bytes, is_exact=True)
 

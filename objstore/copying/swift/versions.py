@@ -42,7 +42,7 @@ def listing_of(
         body = account.get(f"/{container}", query | position).body
         try:
             rows = [_row(item) for item in json.loads(body or "[]")]
-        except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+        except ValueError, TypeError, KeyError, AttributeError, RecursionError:
             raise ClientError(f"{container}: the listing cannot be parsed") from None
         yield from rows
         if not rows:

@@ -105,7 +105,7 @@ def parse_http_date(text: str) -> int | None:
         return None
     try:
         return timegm(fields)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

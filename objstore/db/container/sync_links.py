@@ -104,7 +104,7 @@ def _read(link: str) -> str | None:
     """Returns a link's target, or "" for a plain file, which a restore that follows links leaves in its place."""
     try:
         return os.readlink(link)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except OSError as error:
         if error.errno != errno.EINVAL:
@@ -127,5 +127,5 @@ def _directories(path: str) -> list[str]:
     try:
         with os.scandir(path) as entries:
             return sorted(entry.name for entry in entries if entry.is_dir(follow_symlinks=False))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []

@@ -101,7 +101,7 @@ def has_healthy_copy(path: str, datadir: str) -> bool:
             load = MachineLoad()
             pace(connection, lambda: READING_SHARE * load.working_share())
             return not verify(connection, datadir).problem
-    except (OSError, sqlite3.Error):
+    except OSError, sqlite3.Error:
         return False
     finally:
         with suppress(OSError):

@@ -73,7 +73,7 @@ def rows_problem(connection: Connection, datadir: str, *, is_exact: bool = True)
         return f"row {row_id} is malformed"
     (stored,) = connection.execute(f"SELECT CAST(hash AS BLOB) FROM {STAT_TABLES[datadir]}").fetchone()
     kept, computed = (stored or b"").decode("latin-1"), hash_of_rows(connection, datadir)
-    is_close = len(kept) == len(computed) and sum(map(str.__ne__, kept, computed)) == 1
+    is_close = len(kept) == len(computed) and sum(map(str.__ne__, kept, computed, strict=False)) == 1
     return "" if kept == computed or (is_close and not is_exact) else "the rows do not match their hash"
 
 
@@ -118,7 +118,7 @@ def _is_valid(column: str, value: Any) -> bool:
         elif column == "metadata":
             for _, timestamp in meta.parse(value).values():
                 Timestamp.parse(timestamp)
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return False
     if column == "status":
         return value in (None, "", DELETED)

@@ -57,7 +57,7 @@ def is_beginning(piece: bytes) -> bool:
 def is_ending(piece: bytes) -> bool:
     """Returns whether an unreadable piece is the end of a record whose beginning has been overwritten."""
     # A whole record with one damaged byte still has three of the four first characters.
-    is_whole = any(sum(map(int.__eq__, piece, start)) >= len(start) - 1 for start in _PICKLE_STARTS)
+    is_whole = any(sum(map(int.__eq__, piece, start, strict=False)) >= len(start) - 1 for start in _PICKLE_STARTS)
     has_damaged_separator = piece[1:].startswith(_PICKLE_STARTS)
     return bool(_is_text(piece)) and not is_whole and not has_damaged_separator
 

@@ -262,7 +262,7 @@ class RowJournal:
         """Returns None if there is no journal. Without the lock, a write in progress looks irregular."""
         try:
             fd = os.open(self.path, os.O_RDONLY | os.O_CLOEXEC)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             self._state = None
             return _State(b"", 0, False, True) if os.access(self._witness_path, os.F_OK) else None
         try:

@@ -46,7 +46,7 @@ class Tail:
             raise NotFound(location.hash)
         try:
             lock_fd = os.open(location.lock_path, os.O_RDWR | os.O_CREAT, 0o755)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             raise NotFound(location.hash) from None
         try:
             fd = os.open(location.pending_path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -102,7 +102,7 @@ class Tail:
             if _identity_of(found) != self._identity:
                 return None
             os.stat(self._database_path)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             # The older of two database files is removed when a container finishes sharding.
             if self._location.current() is None:
                 raise NotFound(self._location.hash) from None

@@ -274,7 +274,7 @@ def _change_file(fs: Fs, path: str, change: Callable[[Connection], T]) -> T:
         connection.execute("BEGIN IMMEDIATE")
         value = change(connection)
         connection.execute("COMMIT")
-    except (sqlite3.Error, OSError):
+    except sqlite3.Error, OSError:
         fs.unlink(path)  # A later transfer has another name, so failed ones would fill the drive.
         raise
     finally:

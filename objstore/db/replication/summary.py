@@ -89,7 +89,7 @@ def container_stat_of(location: Location) -> ContainerStat | None:
     try:
         files = location.files()
         found = _overview(files[0], CONTAINERS) if len(files) == 1 and not unmerged.size(location) else None
-    except (UnreadableDatabase, OSError):
+    except UnreadableDatabase, OSError:
         return None
     return with_last_report(found.stat, files[0]) if found and found.stat else None
 
@@ -101,7 +101,7 @@ def committed_stat_of(path: str) -> ContainerStat | None:
     """
     try:
         found = _overview(path, CONTAINERS)
-    except (UnreadableDatabase, OSError):
+    except UnreadableDatabase, OSError:
         return None
     return found and found.stat
 
@@ -115,7 +115,7 @@ def committed_settings_of(path: str) -> SavedSettings | None:
     """Works like committed_stat_of(), but returns what the second copy of the settings should hold."""
     try:
         found = _overview(path, CONTAINERS)
-    except (UnreadableDatabase, OSError):
+    except UnreadableDatabase, OSError:
         return None
     return settings_of_stat(found.stat, found.summary.shared.max_row) if found and found.stat else None
 
@@ -142,7 +142,7 @@ def merge_pending(database: Database) -> Overview | None:
     try:
         files, inode = database.write(identify, timeout_s=STALE_READ_WAIT_S)
         return database.read(read, path=files[0], fresh=False) if len(files) == 1 else None
-    except (LockTimeout, InsufficientStorage, ValueError):
+    except LockTimeout, InsufficientStorage, ValueError:
         return None
 
 
@@ -200,7 +200,7 @@ def _decoded(value: Any) -> Overview | None:
         (shared, points, oldest, has_upkeep), stat = value
         summary = LocalSummary(DatabaseSummary(*shared), tuple(map(tuple, points)), OldestEntries(*oldest), has_upkeep)
         return Overview(summary, stat and ContainerStat(*stat))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
 
 

@@ -426,7 +426,7 @@ class PeerConnection:
                 try:
                     taken = os.splice(self.fd, write_end, count, flags=_SPLICE)
                     break
-                except (BlockingIOError, InterruptedError):
+                except BlockingIOError, InterruptedError:
                     self._stream.wait_readable(monotonic() + timeout_s)
         except OSError as error:
             raise self._broken(error) from None

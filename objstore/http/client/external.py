@@ -297,7 +297,7 @@ class _Exchange:
                 raise ValueError(f"{self._what}: the body is longer than the declared {self._length} bytes")
             try:
                 connection.send(block, self._timeout_s)
-            except (PeerBroken, PeerTimedOut):
+            except PeerBroken, PeerTimedOut:
                 # The service may have sent a refusal before it stopped reading.
                 early = _final(connection)
                 if early is None:

@@ -197,7 +197,7 @@ def _reported_digests(response: ProbeResponse) -> set[tuple[str, str]]:
     """Returns (file name, MD5) for each entry of a recon report, or an empty set for any other response."""
     try:
         report = json.loads(response.body) if response.status == HTTPStatus.OK else None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return set()
     if not isinstance(report, dict):
         return set()

@@ -93,7 +93,7 @@ class _Line:
                 self._received_s = monotonic()
                 for line in self._scanner.feed(data):
                     self._pending.popleft().complete(line)
-        except (OSError, LineError, IndexError):
+        except OSError, LineError, IndexError:
             self.close()
             return
         self._listen()

@@ -201,7 +201,7 @@ class WriteChannel:
                     self._complete(results)
                 if len(data) < _RECEIVE_BYTES and type(stream) is PlainStream and not stream.watch.has_hung_up:
                     break  # A short read has emptied the socket.
-        except (OSError, BadFrame, KeyError, TypeError, ValueError):
+        except OSError, BadFrame, KeyError, TypeError, ValueError:
             self.close()
         self._listen()
 

@@ -282,7 +282,7 @@ def _fields(
     try:
         # This is the fast path for the usual head, in which every name is cached and none is repeated.
         fields = {known[name]: value.strip(" \t") for name, value in [line.split(":", 1) for line in lines]}
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return _fields_one_by_one(lines, limits, known, learn)
     if len(fields) != len(lines) or max(map(len, lines), default=0) > limits.line_bytes:
         return _fields_one_by_one(lines, limits, known, learn)

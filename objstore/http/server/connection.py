@@ -441,7 +441,7 @@ class ServerConnection:
                     return True
                 left -= len(piece)
             return body.is_done
-        except (ClientDisconnected, ClientTooSlow, BadRequest):
+        except ClientDisconnected, ClientTooSlow, BadRequest:
             return False
 
     def _refuse(self, error: HeadError) -> None:
@@ -459,7 +459,7 @@ class ServerConnection:
             response = head_bytes(f"HTTP/1.1 {status_line(error.status)}", headers) + text
             self._stream.send(response, self._server.limits.linger_s)
             self._linger()
-        except (OSError, TimedOut):
+        except OSError, TimedOut:
             pass
 
     def _linger(self) -> None:

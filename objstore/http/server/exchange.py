@@ -304,7 +304,7 @@ class ServerExchange:
             self._begin(0)
             sink.left = 0
             sink.flush()
-        except (ClientDisconnected, ClientTooSlow):
+        except ClientDisconnected, ClientTooSlow:
             pass
 
     def _finish(self, environ: Environ) -> None:

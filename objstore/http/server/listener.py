@@ -165,7 +165,7 @@ class Server:
             return
         try:
             fd, address = self._listener._accept()  # type: ignore[attr-defined]  # Not in typeshed; accept() is built on it.
-        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+        except BlockingIOError, InterruptedError, ConnectionAbortedError:
             return
         except OSError as error:
             self.logger.error("cannot accept: %s; trying again in %g s", error.strerror, _ACCEPT_PAUSE_S)

@@ -144,10 +144,10 @@ class RequestCounts:
         _, statuses, are_complete, received, sent, began, first, ended = zip(*batch, strict=True)
         for (status, is_complete), count in Counter(zip(statuses, are_complete, strict=True)).items():
             row[pair + _status_index(status, is_complete)] += count
-        _add_to_histogram(row, pair + _DURATION_AT, sorted(map(sub, ended, began)))
+        _add_to_histogram(row, pair + _DURATION_AT, sorted(map(sub, ended, began, strict=False)))
         # If nothing was sent, the end of the exchange is used.
         first_bytes = (end if at is None else at for at, end in zip(first, ended, strict=True))
-        _add_to_histogram(row, pair + _FIRST_BYTE_AT, sorted(map(sub, first_bytes, began)))
+        _add_to_histogram(row, pair + _FIRST_BYTE_AT, sorted(map(sub, first_bytes, began, strict=False)))
         row[_BYTES_AT + 2 * _API_INDEX[api]] += sum(received)
         row[_BYTES_AT + 2 * _API_INDEX[api] + 1] += sum(sent)
 

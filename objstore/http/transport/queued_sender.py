@@ -47,5 +47,5 @@ class QueuedSender:
             while self._queue:
                 self._stream.send(self._queue[0], self._timeout_s)
                 del self._queue[0]
-        except (OSError, green.TimedOut):
+        except OSError, green.TimedOut:
             self._on_failure()

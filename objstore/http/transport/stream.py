@@ -119,20 +119,20 @@ class PlainStream:
     def try_recv(self, size: int) -> bytes | None:
         try:
             return self._socket.recv(size)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return None
 
     def try_recv_into(self, view: memoryview) -> int | None:
         try:
             return self._socket.recv_into(view)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return None
 
     def peek(self, size: int = 1) -> bytes | None:
         """Works like try_recv(), but does not consume the bytes."""
         try:
             return self._socket.recv(size, _socket.MSG_PEEK)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return None
 
     def is_silent(self) -> bool:
@@ -144,14 +144,14 @@ class PlainStream:
     def try_send(self, data: bytes | bytearray | memoryview, flags: int = 0) -> int:
         try:
             return self._socket.send(data, flags)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return 0
 
     def try_send_pieces(self, pieces: Sequence[bytes | memoryview]) -> int:
         """Works like try_send() on several pieces in one call, so that chunk framing needs no packets of its own."""
         try:
             return self._socket.sendmsg(pieces)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return 0
 
     def wait_readable(self, deadline: float) -> None:
@@ -206,7 +206,7 @@ class PlainStream:
         while count:
             try:
                 sent = os.sendfile(self.fd, fd, offset, min(count, _SENDFILE_BYTES))
-            except (BlockingIOError, InterruptedError):
+            except BlockingIOError, InterruptedError:
                 self.watch.wait_writable(monotonic() + timeout_s)
                 continue
             if not sent:
@@ -218,7 +218,7 @@ class PlainStream:
         while count:
             try:
                 sent = os.splice(pipe_fd, self.fd, count, flags=os.SPLICE_F_NONBLOCK | os.SPLICE_F_MOVE)
-            except (BlockingIOError, InterruptedError):
+            except BlockingIOError, InterruptedError:
                 self.watch.wait_writable(monotonic() + timeout_s)
                 continue
             if not sent:

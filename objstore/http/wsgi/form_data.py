@@ -79,7 +79,7 @@ def is_form(content_type: str) -> bool:
 def _boundary(content_type: str) -> str:
     try:
         kind, options = parse_options_header(content_type)
-    except (ValueError, UnicodeError):
+    except ValueError, UnicodeError:
         kind, options = "", {}
     boundary = options.get("boundary", "")
     if kind.lower() != _FORM or not 0 < len(boundary) <= _BOUNDARY_BYTES or not boundary.isascii():

@@ -142,7 +142,7 @@ def rows_of(response: SubResponse, path: str) -> list[dict[str, Any]]:
     try:
         body = response.read(LISTING_BYTES_MAX)
         found = json.loads(body or b"[]") if response.is_success else None
-    except (ValueError, RecursionError, BodyTooLarge):
+    except ValueError, RecursionError, BodyTooLarge:
         found = None
     if not isinstance(found, list) or not all(isinstance(row, dict) for row in found):
         raise ListingFailed(path, response.status)

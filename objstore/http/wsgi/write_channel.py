@@ -179,7 +179,7 @@ class ServedChannel:
                         raise ValueError
                     records.append(ReceivedRecord(self, record_id, fields, bodies[start:end], now_s))
                 found.append((lane, records))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise BadFrame("the head of a frame does not have the form of a batch") from None
         if end != len(bodies):
             raise BadFrame(f"a frame has {len(bodies)} bytes of bodies, but its records have {end}")

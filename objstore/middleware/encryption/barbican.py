@@ -87,7 +87,7 @@ class Barbican:
                 for endpoint in service["endpoints"]
                 if endpoint["interface"] == self.interface and self._is_in_region(endpoint)
             ]
-        except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        except ValueError, KeyError, TypeError, AttributeError, RecursionError:
             raise KeyUnavailable(f"{self.auth_url}: the service catalog is invalid") from None
         if not found or not isinstance(found[0], str):
             region = f" of the region {self.region!r}" if self.region else ""

@@ -79,7 +79,7 @@ class CryptoMeta:
         """Parses crypto metadata. Raises DecryptionError."""
         try:
             value = json.loads(_unquoted(text))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise DecryptionError("the crypto metadata is not JSON") from None
         if not isinstance(value, dict):
             raise DecryptionError("the crypto metadata is not a JSON object")
@@ -179,7 +179,7 @@ def _bytes(text: Any, size: int | None = None) -> bytes:
     """Decodes base64. Raises DecryptionError if the text is not base64 or the result does not have this size."""
     try:
         data = b64decode(text, validate=True)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise DecryptionError("an encrypted value is not base64") from None
     if size is not None and len(data) != size:
         raise DecryptionError(f"a key or IV has {len(data)} bytes, expected {size}")

@@ -83,7 +83,7 @@ class VaultTransit:
             raise KeyUnavailable.of_status(url, response.status, _MEANINGS.get(response.status, "(unexpected status)"))
         try:
             return b64decode(json.loads(response.body)["data"]["plaintext"], validate=True)
-        except (ValueError, KeyError, TypeError, RecursionError):
+        except ValueError, KeyError, TypeError, RecursionError:
             raise KeyUnavailable(f"{url}: the response has no plaintext; check that this is Vault's address") from None
 
     def _post(self, url: str, body: bytes) -> tuple[str, ServiceResponse]:

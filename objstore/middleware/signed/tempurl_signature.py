@@ -148,7 +148,7 @@ def parse_expiry(text: str) -> int | None:
     for form in _DATES:
         try:
             return calendar.timegm(time.strptime(text, form))
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             continue
     return None
 

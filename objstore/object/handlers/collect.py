@@ -73,7 +73,7 @@ class CollectHandler:
         try:
             path = backend_path(wsgi_of(f"/{device}/{wanted.partition}{wanted.name}"), 5, 5)
             stored = context.engines[index].open(context.address(path, index))
-        except (DomainError, UnicodeError):
+        except DomainError, UnicodeError:
             return None
         if not isinstance(stored, StoredObject):
             return None

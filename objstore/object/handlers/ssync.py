@@ -152,7 +152,7 @@ class SsyncHandler:
             source.detach()
             self._sessions -= not session.purpose.is_urgent
 
-    def _run_session(self, session: _Session, body: DetachableBody) -> Generator[bytes, None, None]:
+    def _run_session(self, session: _Session, body: DetachableBody) -> Generator[bytes]:
         yield b"\r\n"
         with ExitStack() as stack:
             try:
@@ -166,7 +166,7 @@ class SsyncHandler:
                 wanted = (self._missing_records if session.has_records else self._missing)(session, body)
                 yield ssync.encode(ssync.MISSING_START, *(wanted or [""]), ssync.MISSING_END)
                 self._updates(session, body)
-            except (ClientDisconnected, ClientTooSlow):
+            except ClientDisconnected, ClientTooSlow:
                 raise
             except (_Failed, BadLine, DomainError, OSError) as error:
                 yield ssync.encode_error(getattr(error, "status", 0), str(error))
@@ -221,7 +221,7 @@ class SsyncHandler:
                 wanted.append(records.encode_wanted(self._needed_fragments(session, list(map(Offer.parse, offers)))[0]))
                 continue
             found = self.context.threads.read(session.device, self._partition(session).live_sets, hashes)
-            wanted.append(records.encode_wanted(map(_needed_of, offers, found)))
+            wanted.append(records.encode_wanted(map(_needed_of, offers, found, strict=False)))
         raise BadLine("too many offers in one session")
 
     def _offer(self, session: _Session, line: str) -> Offer:
@@ -288,7 +288,7 @@ class SsyncHandler:
             if not self._fits(session, address.hash_hex):
                 return f"{sub.path!r} does not belong in partition {session.partition}"
             response = self.verbs[sub.method](request)
-        except (ClientDisconnected, ClientTooSlow):
+        except ClientDisconnected, ClientTooSlow:
             raise
         except DeviceUnavailable as error:
             raise _Failed(HTTPStatus.INSUFFICIENT_STORAGE, str(error)) from None

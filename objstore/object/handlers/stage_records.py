@@ -56,7 +56,7 @@ class StageRecords:
             path = backend_path(f"/{device}{parsed.path}", 5, 5)
             address = context.address_for_change(path, context.policy_of(policy))
             engine = context.staging_engines[address.policy_index]
-        except (DomainError, KeyError, TypeError, ValueError):
+        except DomainError, KeyError, TypeError, ValueError:
             return
         record.method, removal = METHOD, ExitStack()
         try:

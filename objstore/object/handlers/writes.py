@@ -97,7 +97,7 @@ class RecordCommits:
             if not writes and posts is None and not promises:
                 return
             change.begin()
-        except (DomainError, OSError):
+        except DomainError, OSError:
             return
         try:
             follow_up = context.threads.run_batch(

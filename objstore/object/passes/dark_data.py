@@ -235,7 +235,7 @@ def _names(body: bytes) -> list[object]:
     """Returns the names in a JSON listing. Raises BadRequest if the body is not one."""
     try:
         found = json.loads(body or b"[]")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise BadRequest("the response is not JSON") from None
     if not isinstance(found, list) or not all(isinstance(item, dict) for item in found):
         raise BadRequest("the response is not a listing")
@@ -247,7 +247,7 @@ def _is_row_waiting(devices_root: str, address: ObjectAddress) -> bool:
     directory = f"{DriveDirectories(f'{devices_root}/{address.device}').pending(address.policy_index)}/{address.suffix}"
     try:
         return any(name.startswith(address.hash_hex) for name in os.listdir(directory))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     except OSError:
         return True

@@ -147,7 +147,7 @@ class UnchangedPartitions:
             since_ns = scrubbed_ns.get(partition)
             try:
                 found = engine.overlooked(device, policy_index, str(partition), is_quick=is_quick, since_ns=since_ns)
-            except (DomainError, OSError):
+            except DomainError, OSError:
                 return (), 1  # The partition then has no change token either, so its job reports the error.
             scrubbed_ns[partition] = now_ns
             return found.suffixes, found.looks

@@ -200,7 +200,7 @@ class OpenChanges:
         """Leaves the marker with the failed changes to the updater. Retries later if a new marker cannot be created."""
         try:
             self._renew(device, state)
-        except (OSError, DomainError):
+        except OSError, DomainError:
             self._leave_later(device, state)
 
     def _device(self, device: str, now_ns: int) -> _Device:

@@ -96,7 +96,7 @@ def _wake(ticket: WaitTicket) -> None:
         return  # The waiter has timed out or was killed.
     try:
         waiter.switch()
-    except (KeyboardInterrupt, SystemExit):
+    except KeyboardInterrupt, SystemExit:
         raise
     except BaseException as error:
         # A spawned waiter that ends with an error raises it here, in its parent. Its Task still reports it on join().

@@ -70,7 +70,7 @@ class LocalSource:
         with closing(self._pieces(version, span)) as pieces:
             yield pieces
 
-    def _pieces(self, version: ObjectVersion, span: range) -> Generator[bytes, None, None]:
+    def _pieces(self, version: ObjectVersion, span: range) -> Generator[bytes]:
         with self._reader(version.key, with_bodies=False) as reader:
             start = 0
             for part in version.parts or filter(None, [version.whole]):

@@ -29,7 +29,7 @@ def read_slice(stored: StoredObject, wanted: str, *, may_wait: bool) -> tuple[di
         layout, specs = layout_of(stored.headers), ranges.parse(wanted) or ()
         if stored.fragment.index >= layout.scheme.data_fragments or layout.archive_size != stored.size:
             return None
-    except (KeyError, ValueError, ErasureUnavailable):
+    except KeyError, ValueError, ErasureUnavailable:
         return None
     spans = ranges.resolve(specs, layout.size) if len(specs) == 1 else None
     if not spans or spans[0].size > RANGE_BYTES_MAX:

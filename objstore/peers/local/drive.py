@@ -104,7 +104,7 @@ class LocalDrive:
     def _cached_state_token(self) -> DirectoryToken | None:
         try:
             return self.change_token(self._state_path)
-        except (FileNotFoundError, BlockingIOError):
+        except FileNotFoundError, BlockingIOError:
             # Some file systems do not cache missing names. A directory that was just created is always cached.
             return None
 

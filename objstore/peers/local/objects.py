@@ -204,7 +204,7 @@ class LocalObjects:
                     steps.append((drive.gate, partial(self._read_checked, drive, address, method, opens_files, wanted)))
                 if position == count:
                     method = TIMES
-        except (OSError, DomainError):
+        except OSError, DomainError:
             return None
         read = self._thread.read(steps) if steps else []
         if read is None:
@@ -246,7 +246,7 @@ class LocalObjects:
                 response = _times(latest.live) if latest.head.position else _not_found(Absent(latest.last_removal))
             if latest.head.is_unsettled or not drive.still_counts(null, generation):
                 return None
-        except (OSError, DomainError, DamagedObject, NameMismatch):
+        except OSError, DomainError, DamagedObject, NameMismatch:
             return None
         if response is None:
             return None
@@ -272,7 +272,7 @@ class LocalObjects:
                 response = self._response(reader.open(address), method, opens_files and drive.gate.is_local, wanted)
             if response is None or not drive.still_counts(address, generation):
                 return None
-        except (OSError, DomainError, DamagedObject, NameMismatch):
+        except OSError, DomainError, DamagedObject, NameMismatch:
             return None  # The error must end here: its traceback may hold open files, which the hub must not close.
         return response, directory, token
 

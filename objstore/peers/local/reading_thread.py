@@ -135,7 +135,7 @@ class ReadingThread:
         reads, self._waiting = self._waiting, []
         try:
             job, _ = self._worker.pool.start_holding(partial(self._worker.run, reads), HOLD_S)
-        except (RuntimeError, OSError):  # The process is out of threads or descriptors.
+        except RuntimeError, OSError:  # The process is out of threads or descriptors.
             self._worker = _Worker()
             self._finish(reads)
             return

@@ -95,7 +95,7 @@ class AccessReports:
         try:
             impersonate = self._impersonator(user)
             rights = [_right(request, path, info, impersonate, *each) for each in _RIGHTS]
-        except (_Unknown, UserDirectoryUnavailable):
+        except _Unknown, UserDirectoryUnavailable:
             return page(HTTPStatus.SERVICE_UNAVAILABLE)
         report = {"user": user, "knows_users": knows_users, "rights": rights}
         return Response(HTTPStatus.OK, {"content-type": MEDIA_TYPE}, json.dumps(report).encode())

@@ -68,7 +68,7 @@ def _fields(request: Request, action: str) -> dict[str, Any]:
     """Returns the validated fields of the body. Raises DestinationRefused."""
     try:
         fields = dict(json.loads(request.environ["wsgi.input"].read(_BODY_BYTES_MAX)))
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         raise DestinationRefused(f"The body must be a JSON object of at most {_BODY_BYTES_MAX >> 10} KiB.") from None
     for name, value in fields.items():
         if name not in _FIELDS[action] or not _is_valid(name, value):

@@ -44,7 +44,7 @@ class MoveRequests:
             return plain(HTTPStatus.FORBIDDEN, "Only an operator of the cluster (a reseller admin) may move a bucket.")
         try:
             return self._respond(request, path.account, path.container)
-        except (RecordUnavailable, MoveInProgress):
+        except RecordUnavailable, MoveInProgress:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
     def policy_state(

@@ -100,7 +100,7 @@ class MoveRecords:
                     green.sleep(LEASE_S)
                     return move is not None
                 self.store(environ, account, container, seen, move.reopened(policy_index))
-        except (RecordUnavailable, MoveInProgress):
+        except RecordUnavailable, MoveInProgress:
             pass
         return False
 

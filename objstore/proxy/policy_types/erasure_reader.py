@@ -273,7 +273,7 @@ class ErasureReader:
 
     def _heads(
         self, holders: Sequence[ReplicaLocation], times: ReplicaTimes, plain: BackendRequest
-    ) -> Generator[ResponseHead, None, None]:
+    ) -> Generator[ResponseHead]:
         """Queries servers for a version, one after the other, and yields their heads."""
         request = plain._replace(method="HEAD", headers=[*plain.headers, preferences_header([Preference(times.data)])])
         calls = self._services.primary_calls(self._place, request, self._use_replication, holders)

@@ -104,7 +104,7 @@ def _page(services: Services, place: RingLocation, use_replication: bool, select
         raise RowsUnavailable
     try:
         return [object_row_of(item, index) for item in json.loads(response.body)]
-    except (BadRequest, ValueError, TypeError):
+    except BadRequest, ValueError, TypeError:
         return []  # A server of Swift lists no tombstones, and is no witness.
 
 

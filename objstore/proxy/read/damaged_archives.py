@@ -88,7 +88,7 @@ class DamagedArchives:
                     return None
                 green.sleep(0)  # A fast server would otherwise starve the clients.
             return source.index
-        except (PeerError, BadFragment):
+        except PeerError, BadFragment:
             return None
         finally:
             exchange.discard()

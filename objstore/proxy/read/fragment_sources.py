@@ -46,7 +46,7 @@ class ArchiveVersion(NamedTuple):
         """Parses the headers of an archive. Returns None if they do not describe one."""
         try:
             return cls(timestamp_in(headers, WRITTEN), headers[OBJECT_ETAG], layout_of(headers))
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return None
 
 

@@ -121,7 +121,7 @@ def _parsed_rows(headers: Mapping[str, str], body: bytes) -> list[ObjectRow] | N
         return None
     try:
         return [object_row_of(item, 0)._replace(storage_policy_index=0) for item in json.loads(body)]
-    except (BadRequest, ValueError, TypeError):
+    except BadRequest, ValueError, TypeError:
         return None
 
 
@@ -131,6 +131,6 @@ def _parsed(headers: Mapping[str, str], body: bytes) -> dict[str, Item] | None:
         raise HasEntries
     try:
         items = {item["subdir" if "subdir" in item else "name"]: item for item in json.loads(body or b"[]")}
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return None
     return items if all(isinstance(name, str) for name in items) else None

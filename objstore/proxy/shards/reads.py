@@ -156,7 +156,7 @@ class ShardReads:
         body = exchange.read_body(place.settings.node_timeout, LISTING_BYTES_AT_MOST)
         try:
             return None if body is None else [object_row_of(item, self.policy_index) for item in json.loads(body)]
-        except (BadRequest, ValueError, TypeError):
+        except BadRequest, ValueError, TypeError:
             return None
 
     def _get(self, path: str, query: Mapping[str, str], headers: Headers) -> Response:

@@ -105,7 +105,7 @@ def remove_old_copies(fs: Fs, location: Location, before_s: float) -> int:
     removed = 0
     try:
         names = os.listdir(location.directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return 0
     for name in names:
         path = f"{location.directory}/{name}"

@@ -154,5 +154,5 @@ class SummaryReader:
             if signature is None or unmerged.size(location) or has_copies(location):
                 return None
             return self._scanner.result(location, signature)
-        except (UnreadableDatabase, OSError):
+        except UnreadableDatabase, OSError:
             return None

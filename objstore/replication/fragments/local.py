@@ -43,7 +43,7 @@ class LocalFragments:
                 found[partition] = FragmentSummary(token, digest)
                 if clock.monotonic() > until_s:
                     break
-        except (DomainError, OSError):
+        except DomainError, OSError:
             pass  # The survey of that partition reports the error.
         return found
 

@@ -48,7 +48,7 @@ def summarise(
             )
             if clock.monotonic() > until_s:
                 break
-    except (DomainError, OSError):
+    except DomainError, OSError:
         pass  # The individual comparison of that partition reports the error.
     return found
 

@@ -111,6 +111,6 @@ def summarise_packed(
             found[partition] = PartitionSummary(stamp, digest)
             if clock.monotonic() > until_s:
                 break
-    except (DomainError, OSError):
+    except DomainError, OSError:
         pass  # The individual comparison of that partition reports the error.
     return found

@@ -166,7 +166,7 @@ def _outcome(before: Sequence[Row[int]], space: Workspace) -> RebalanceOutcome:
     changed = bytearray(space.partition_count)
     moved = placed = 0
     for old, new in zip(before, space.rows, strict=True):
-        for partition in compress(range(len(new)), map(ne, old, new)):
+        for partition in compress(range(len(new)), map(ne, old, new, strict=False)):
             changed[partition] = 1
             if old[partition] == space.unassigned:
                 placed += 1

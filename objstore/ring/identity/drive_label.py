@@ -85,7 +85,7 @@ def read_labels(drive: Path | str) -> dict[str, DriveLabel]:
     """Returns a drive's labels by ring name, without damaged ones. Raises OSError if the drive cannot be read."""
     try:
         names = sorted(os.listdir(f"{drive}/{DIRECTORY}"))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return {}
     labels = {}
     for ring_name in names:
@@ -96,7 +96,7 @@ def read_labels(drive: Path | str) -> dict[str, DriveLabel]:
             cluster, name, device_id, address, replication, *more = fields = line.decode("ascii").split()
             if not more or more[0] == _checksum(fields[:5]):
                 labels[ring_name] = DriveLabel(cluster, name, int(device_id), (address, replication), bool(more))
-        except (ValueError, FileNotFoundError, IsADirectoryError):
+        except ValueError, FileNotFoundError, IsADirectoryError:
             continue
     return labels
 
@@ -108,7 +108,7 @@ def node_of_copy(drive: Path) -> str:
     """
     try:
         found = _NODE_IN_COPY.search(beginning_around(f"{drive}/{COPY_PATH}", _LINE_CHARS_MAX))
-    except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
+    except FileNotFoundError, NotADirectoryError, IsADirectoryError:
         return ""
     return found[1].decode() if found else ""
 

@@ -46,7 +46,7 @@ class EventSources:
             if (handler := self.handlers.get(fd)) is not None:
                 try:
                     handler(mask)
-                except (KeyboardInterrupt, SystemExit):
+                except KeyboardInterrupt, SystemExit:
                     raise
                 except BaseException:  # An exception that ends a green thread is raised in the hub, its parent.
                     _log.exception("fd=%d: a callback failed", fd)
@@ -95,7 +95,7 @@ class Hub(epolls.Hub):  # type: ignore[misc]  # eventlet has no type annotations
         for function in due:
             try:
                 function()
-            except (KeyboardInterrupt, SystemExit):
+            except KeyboardInterrupt, SystemExit:
                 raise
             except BaseException:  # As in EventSources.dispatch().
                 _log.exception("a callback failed")

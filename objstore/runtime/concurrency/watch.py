@@ -296,7 +296,7 @@ class _Reactor:
         # would miss their edges. GreenletExit and eventlet's Timeout are not subclasses of Exception.
         try:
             waiter.switch()
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             raise
         except BaseException:
             _log.exception("a green thread failed")
@@ -343,7 +343,7 @@ class _Reactor:
             watch.write_deadline = _NEVER
         try:
             waiter.throw(TimedOut())
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             raise
         except BaseException:
             _log.exception("a green thread failed")

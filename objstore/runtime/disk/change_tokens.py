@@ -31,7 +31,7 @@ def change_token_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
     """
     try:
         found = os.stat(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return missing_directory_token()
     except OSError:
         return UNSTABLE

@@ -310,5 +310,5 @@ def _is_listed(path: str) -> bool:
     root, name = os.path.split(path)
     try:
         return os.path.isabs(path) and name in os.listdir(root)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False

@@ -26,7 +26,7 @@ def read_layout(drive: Path | str, datadir: str) -> PowerState | None:
     """Returns the record, or None if it is missing or damaged. Raises OSError if the drive cannot be read."""
     try:
         powers = [int(field) for field in beginning_around(f"{drive}/{DIRECTORY}/{datadir}", _LINE_BYTES_MAX).split()]
-    except (FileNotFoundError, NotADirectoryError, ValueError):
+    except FileNotFoundError, NotADirectoryError, ValueError:
         return None
     return PowerState(*powers) if len(powers) in (1, 2) and all(0 <= each <= HASH_BITS for each in powers) else None
 

@@ -69,6 +69,6 @@ class GuardedDevices(Devices):
 def _identity(path: str) -> tuple[int, int, int] | None:
     try:
         status = os.stat(path)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return status.st_dev, status.st_ino, status.st_ctime_ns

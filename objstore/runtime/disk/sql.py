@@ -184,7 +184,7 @@ class Connection(ReleasedInterface):
                 while not backup.done:
                     try:
                         status = sqlite3.SQLITE_DONE if backup.step(pages or -1) else sqlite3.SQLITE_OK
-                    except (apsw.BusyError, apsw.LockedError):
+                    except apsw.BusyError, apsw.LockedError:
                         if sleep is None:
                             raise
                         status = sqlite3.SQLITE_BUSY

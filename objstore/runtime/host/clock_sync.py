@@ -16,6 +16,6 @@ def is_synchronized() -> bool | None:
     """Returns whether the clock is synchronized, or None if the kernel does not report it."""
     try:
         state = ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(_TIMEX_BYTES))
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return None
     return None if state < 0 else state != _TIME_ERROR

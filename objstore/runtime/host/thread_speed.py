@@ -51,6 +51,6 @@ def scheduler_counters() -> tuple[int, int] | None:
     try:
         with open("/proc/thread-self/schedstat", "rb", buffering=0) as file:
             ran_ns, waited_ns = map(int, file.read(128).split()[:2])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return ran_ns, waited_ns

@@ -25,7 +25,7 @@ def are_certificates(text: str) -> bool:
     """Returns whether OpenSSL can load PEM text. It accepts old authorities that the package cryptography refuses."""
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 

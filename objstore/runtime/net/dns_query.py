@@ -88,7 +88,7 @@ def _send_query(query: dns.message.Message, server: Server, timeout_s: float) ->
                 green.wait_readable(udp.fileno())
                 try:
                     response = dns.message.from_wire(udp.recv(_RESPONSE_BYTES), ignore_trailing=True)
-                except (BlockingIOError, dns.exception.DNSException):
+                except BlockingIOError, dns.exception.DNSException:
                     continue  # The datagram is malformed or forged. The real response may still follow.
                 if query.is_response(response):
                     return response

@@ -86,7 +86,7 @@ def _facts_of(pem: bytes, path: str | Path) -> CertificateFacts:
             for kind in (x509.DNSName, x509.IPAddress)
             for name in extension.value.get_values_for_type(kind)
         ]
-    except (ValueError, x509.InvalidVersion, x509.DuplicateExtension):
+    except ValueError, x509.InvalidVersion, x509.DuplicateExtension:
         raise UnusableCertificate(f"{path}: expected a certificate in PEM format (BEGIN CERTIFICATE)") from None
     common_names = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
     names = names or [str(each.value).lower() for each in common_names]

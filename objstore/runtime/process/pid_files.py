@@ -82,6 +82,6 @@ def _pid_in(path: Path) -> int:
     """Returns the pid in a file, or 0 if the file is missing or holds no pid."""
     try:
         text = path.read_text(encoding="ascii").strip()
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return 0
     return int(text) if text.isdigit() and len(text) <= 10 else 0

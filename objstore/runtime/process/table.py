@@ -53,7 +53,7 @@ def read_process(pid: int, proc: Path = _PROC) -> ProcessInfo | None:
         fields = (proc / str(pid) / "stat").read_text(errors="replace").rpartition(")")[2].split()
         words = (proc / str(pid) / "cmdline").read_bytes().decode("utf-8", "replace").rstrip("\0 ").split("\0")
         uptime_s = float((proc / "uptime").read_text().split()[0])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return None
     if fields[0] in ("Z", "X"):
         return None

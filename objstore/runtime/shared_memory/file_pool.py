@@ -73,7 +73,7 @@ class MemoryFilePool:
         try:
             with green.deadline(_CREATION_S):
                 return job.join()
-        except (OSError, green.TimedOut):
+        except OSError, green.TimedOut:
             job.cancel()
             # In a burst of uploads, the time runs out in the queue although the kernel has pages to give.
             if job.error is not None or not is_queued:

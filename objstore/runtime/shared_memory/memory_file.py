@@ -76,7 +76,7 @@ def read_memory_file(address: str, offset: int, size_bytes: int) -> mmap.mmap | 
     try:
         with _opened(address, os.O_RDONLY) as (fd, _):
             return mmap.mmap(fd, size_bytes, _MAP_FLAGS, mmap.PROT_READ, offset=offset)
-    except (OSError, OverflowError, ValueError):
+    except OSError, OverflowError, ValueError:
         return None
 
 

@@ -47,7 +47,7 @@ class SharedRows:
         for index in range(self._rows_max):
             try:
                 fcntl.lockf(self._locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, index)
-            except (BlockingIOError, PermissionError):  # fcntl(2) allows either error.
+            except BlockingIOError, PermissionError:  # fcntl(2) allows either error.
                 continue
             self._is_taken[index] = 1.0
             return self._row(index)

@@ -259,7 +259,7 @@ class Authentication:
             text = single_value(environ, "HTTP_X_AMZ_DATE") or single_value(environ, "HTTP_DATE")
             try:
                 self._check_skew(parsedate_to_datetime(text).timestamp(), now_s)
-            except (TypeError, ValueError, OverflowError):
+            except TypeError, ValueError, OverflowError:
                 raise S3Error("AccessDenied", "The request requires a valid Date or X-Amz-Date header.") from None
         else:
             claim = signature_v2.claim_of_query(query)

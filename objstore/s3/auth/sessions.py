@@ -88,7 +88,7 @@ def open_session_token(key: AccessKey, token: str) -> AccessKey | None:
         return None
     try:
         found = _read(token, key.session_key())
-    except (InvalidToken, ValueError):
+    except InvalidToken, ValueError:
         return None
     if found.session.trust_digest not in ("", key.trust_digest):
         return None

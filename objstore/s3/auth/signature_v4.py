@@ -123,7 +123,7 @@ def _stamp_of_date(text: str) -> str:
     """Converts a Date header to the format of X-Amz-Date. Returns "" if the header is not a date."""
     try:
         return parsedate_to_datetime(text).strftime("%Y%m%dT%H%M%SZ")
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return ""
 
 

@@ -109,7 +109,7 @@ def _decoded(encoded: str) -> Any:
     try:
         text = b64decode("".join(encoded.split()), validate=True).decode("utf-8-sig")
         return json.loads(_STRING_OR_LAST_COMMA.sub(standard, text))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise _invalid("it must be a JSON document in UTF-8, encoded in base64") from None
 
 

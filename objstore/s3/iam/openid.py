@@ -99,7 +99,7 @@ class OpenIdVerifier:
         try:
             header = jwt.get_unverified_header(token)
             issuer = str(jwt.decode(token, options={"verify_signature": False}).get("iss", "")).rstrip("/")
-        except (jwt.PyJWTError, ValueError, RecursionError):
+        except jwt.PyJWTError, ValueError, RecursionError:
             raise IdTokenRefused("The token is not a JSON Web Token.") from None
         if issuer not in self._key_sets:
             raise IdTokenRefused(f"The token's issuer {issuer[:256]!r} is not in this cluster's openid_issuers.")
@@ -121,7 +121,7 @@ class OpenIdVerifier:
                 continue
             except jwt.InvalidTokenError as error:
                 raise IdTokenRefused(f"The token is invalid: {error}") from None
-            except (jwt.PyJWTError, ValueError, TypeError, OverflowError):
+            except jwt.PyJWTError, ValueError, TypeError, OverflowError:
                 continue  # The key is malformed, or is not of the algorithm's type.
             if not claims["sub"]:  # As a policy variable, it would match the beginning of every other subject.
                 raise IdTokenRefused("The token's subject is empty.")

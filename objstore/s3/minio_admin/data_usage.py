@@ -108,7 +108,7 @@ def _listing(call: AdminCall, bucket: str, query: str) -> list[Row]:
         return []
     try:
         return rows_of(response)
-    except (ValueError, BodyTooLarge):
+    except ValueError, BodyTooLarge:
         raise S3Error("InternalError") from None
 
 

@@ -78,7 +78,7 @@ class AdminFields:
     def __init__(self, data: bytes) -> None:
         try:
             content = json.loads(data)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             content = None
         if not isinstance(content, dict):
             raise AdminRefused("XMinioAdminConfigBadJSON", "The request's body must be a JSON object.")

@@ -93,7 +93,7 @@ def _marker_of(token: str) -> str:
     try:
         # Without validation, invalid characters would be skipped and the token would select a different page.
         return b64decode(token.encode(), b"-_", validate=True).decode()
-    except (NotBase64, ValueError):
+    except NotBase64, ValueError:
         raise invalid_argument("continuation-token", token, "The continuation token is not valid.") from None
 
 
@@ -150,7 +150,7 @@ class ObjectPage:
         try:
             listing = response.read(LISTING_BYTES_MAX).decode() if is_text else rows_of(response)
             page = cls(listing, most, is_encoded=is_encoded)
-        except (ValueError, BodyTooLarge):
+        except ValueError, BodyTooLarge:
             raise S3Error("InternalError") from None
         if NEXT_MARKER in response.headers and most and not page.is_truncated:
             page.is_truncated = page.is_short = True

@@ -153,7 +153,7 @@ def _page(
         raise call.failure(response)
     try:
         return rows_of(response), unquote(response.headers.get(NEXT_MARKER, ""))
-    except (ValueError, BodyTooLarge):
+    except ValueError, BodyTooLarge:
         raise S3Error("InternalError") from None
 
 

@@ -139,7 +139,7 @@ def check_value(algorithm: str, value: str) -> None:
     """Raises S3Error unless the value is base64 and has the algorithm's digest size."""
     try:
         size = len(b64decode(value, validate=True))
-    except (NotBase64, ValueError):
+    except NotBase64, ValueError:
         size = -1
     if size != SIZES[algorithm]:
         raise S3Error("BadDigest", f"{value[:80]!r} is not a base64-encoded {algorithm.upper()} checksum.")
@@ -161,7 +161,7 @@ def md5_of_header(environ: Mapping[str, Any]) -> str | None:
         return None
     try:
         digest = b64decode(value, validate=True)
-    except (NotBase64, ValueError):
+    except NotBase64, ValueError:
         digest = b""
     if len(digest) != 16:
         raise S3Error("InvalidDigest")

@@ -153,7 +153,7 @@ def stored_rules(text: str) -> CorsRules:
     """Parses the result of dump(). A malformed text yields no rules."""
     try:
         return CorsRules(tuple(_stored_rule(each) for each in json.loads(text)))
-    except (ValueError, TypeError, AttributeError, BadRequest):
+    except ValueError, TypeError, AttributeError, BadRequest:
         return CorsRules()
 
 

@@ -56,7 +56,7 @@ def stored_website(bucket: str, sysmeta: Mapping[str, str]) -> WebsiteConfigurat
         raise S3Error("NoSuchWebsiteConfiguration", fields={"BucketName": bucket})
     try:
         return _loaded(tuple([(name, sysmeta.get(name, "")) for name in piece_names(STORED, first)]))
-    except (ValueError, S3Error):
+    except ValueError, S3Error:
         raise S3Error("InternalError", "The stored website configuration cannot be read. Set it again.") from None
 
 

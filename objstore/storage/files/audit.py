@@ -120,7 +120,7 @@ def _entries(path: str, length: int, errors: list[OSError]) -> list[tuple[int, s
     try:
         with os.scandir(path) as entries:
             return [(it.inode(), it.name) for it in entries if len(it.name) == length and _HEX.issuperset(it.name)]
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
     except OSError as error:
         errors.append(error)

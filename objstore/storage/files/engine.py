@@ -543,7 +543,7 @@ class DiskEngine:
         directory = self._layout(address.device, address.policy_index).object(address)
         try:
             found = open_object(self.fs, directory, address, wanted)
-        except (DamagedObject, NameMismatch):
+        except DamagedObject, NameMismatch:
             return True
         close_object(found)
         return False
@@ -582,7 +582,7 @@ def _is_directory(device: str, path: str) -> bool:
     with disk_errors(device):
         try:
             return stat.S_ISDIR(os.stat(path).st_mode)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return False
 
 

@@ -133,12 +133,12 @@ class FragmentFiles:
     def _has_directory(self) -> bool:
         try:
             os.stat(f"{self.layout.object(self.address)}/")
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return False
         return True
 
     def _listed(self) -> list[str]:
         try:
             return os.listdir(self.layout.object(self.address))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return []

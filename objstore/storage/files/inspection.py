@@ -38,7 +38,7 @@ class FileInspector:
                 try:
                     with file.open("rb") as opened:
                         name = metadata.read(Fs(), opened.fileno(), lambda _: None).name
-                except (OSError, ValueError, metadata.BadMetadata):
+                except OSError, ValueError, metadata.BadMetadata:
                     continue
                 yield file, name, file.parent.name
 

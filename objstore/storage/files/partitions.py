@@ -42,7 +42,7 @@ class PartitionDirectories:
         try:
             with os.scandir(self.root(device, policy_index)) as entries:
                 return [each.name for each in entries if each.name.isascii() and each.name.isdigit() and each.is_dir()]
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return []
 
     def stamps(self, device: str, policy_index: int, partitions: Iterable[int], now_s: float) -> list[bytes]:

@@ -105,7 +105,7 @@ class ObjectPlaces:
             address = self.placed(address)
             try:
                 result = change(address)
-            except (ObjectMoved, FileNotFoundError):
+            except ObjectMoved, FileNotFoundError:
                 if self.is_current(address):
                     raise
             else:

@@ -91,7 +91,7 @@ def open_object(fs: Fs, directory: str, address: ObjectAddress, wanted: Wanted =
     for attempt in range(MAX_LISTINGS):
         try:
             names = fs.names(directory)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return Absent()
         live = resolve(names)
         shown = live if wanted is None else focused(live, wanted)
@@ -197,6 +197,6 @@ def live_in(directory: str, others: tuple[str, ...] = ()) -> LiveSet:
     """Returns the live set of a hash directory, which need not exist, and of other names. Raises OSError."""
     try:
         names = os.listdir(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return resolve(others)
     return resolve({*names, *others} if others else names)

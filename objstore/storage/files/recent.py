@@ -37,5 +37,5 @@ def _changed_suffixes(fs: Fs, path: str, since_ns: int) -> list[str]:
 def _listed(directory: str) -> list[str]:
     try:
         return sorted(os.listdir(directory))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []

@@ -34,7 +34,7 @@ def directory_of(top: str, partition: int | str, hash_hex: str) -> str:
 def file_names(directory: str) -> tuple[str, ...]:
     try:
         return tuple(sorted(os.listdir(directory)))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return ()
 
 

@@ -106,5 +106,5 @@ def _holds_exactly(directory: str, names: tuple[str, ...]) -> bool:
 def _listed(directory: str) -> list[str]:
     try:
         return os.listdir(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []

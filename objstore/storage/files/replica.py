@@ -194,5 +194,5 @@ def _live(directory: str) -> LiveSet:
 def _listed(directory: str) -> list[str]:
     try:
         return os.listdir(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []

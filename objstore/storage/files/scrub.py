@@ -36,7 +36,7 @@ def scrub_partition(
         hashed_ns = os.stat(f"{partition_path}/{PICKLE}").st_ctime_ns
         listed = hashes.changed()
         suffixes = [name for name in os.listdir(partition_path) if is_suffix(name) and name not in listed]
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return ScrubResult()  # Nothing has been hashed, so no hash can be stale.
     found, checked = [], len(suffixes)
     doubtful: dict[str, list[str]] = {}
@@ -89,5 +89,5 @@ def _changed_ns(path: str) -> int:
 def _listed(directory: str) -> list[str]:
     try:
         return os.listdir(directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []

@@ -114,7 +114,7 @@ class FilePartition:
         rules = CleaningRules(self.clock.now(), 0.0)
         try:
             return audit.remove_rsync_temporaries(self.fs, self.location(hash_hex), rules, age_s)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return 0
 
     def upgrade(self, hash_hex: str, data_timestamp: Timestamp) -> None:

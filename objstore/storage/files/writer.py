@@ -183,7 +183,7 @@ class AnonymousFile:
                     self.fs.sync(self.fd)
                 self._link_under_lock(name, admission, (self.fd,) if is_small else ())
                 break
-            except (ObjectMoved, FileNotFoundError):
+            except ObjectMoved, FileNotFoundError:
                 if not self._follow():
                     raise
         self._finish(name, blob, rules)

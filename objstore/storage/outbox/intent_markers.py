@@ -141,7 +141,7 @@ def changed_ns(path: str) -> int:
     """
     try:
         return os.stat(path).st_ctime_ns
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return 0
 
 

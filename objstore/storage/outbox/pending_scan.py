@@ -75,7 +75,7 @@ def windows(directory: str) -> Iterator[PendingWindow]:
 def _entries(directory: str) -> list[str]:
     try:
         return sorted(os.listdir(directory))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
 
 
@@ -145,7 +145,7 @@ def _read(path: str, timestamp: Timestamp, window: PendingWindow) -> Timestamp |
 def _data_timestamp(update: DeferredUpdate, timestamp: Timestamp) -> Timestamp:
     try:
         return Timestamp.parse(update.headers["x-timestamp"])
-    except (KeyError, InvalidTimestamp):
+    except KeyError, InvalidTimestamp:
         return timestamp
 
 

@@ -90,7 +90,7 @@ class RecordWrites:
         try:
             parts = ObjectParts(self._drive.fs, key, row, transaction.read, directory, files, None, transaction.view)
             stored = parts.open(address, None, never_read)
-        except (DamagedObject, NameMismatch, BadMetadata, FileNotFoundError):
+        except DamagedObject, NameMismatch, BadMetadata, FileNotFoundError:
             return None
         if not isinstance(stored, Absent):
             stored.close()

@@ -93,7 +93,7 @@ class Conversion:
                 continue
             try:
                 path, headers = read_metadata(parts.fs, parts.directory, name)
-            except (BadMetadata, FileNotFoundError):
+            except BadMetadata, FileNotFoundError:
                 return {}
             body = (parts.fs.content(f"{parts.directory}/{name}") or b"") if name.endswith(DATA) else b""
             crc = crc32c(body)

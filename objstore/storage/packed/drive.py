@@ -139,7 +139,7 @@ class PolicyDrive:
         with disk_errors(self.device):
             try:
                 return self.look(address).open(address, wanted, self._open_again)
-            except (DamagedObject, NameMismatch, OSError, BadMetadata):
+            except DamagedObject, NameMismatch, OSError, BadMetadata:
                 return self._open_carefully(address, wanted)
 
     def _open_again(self, address: ObjectAddress, data: ObjectFile) -> StoredBody:
@@ -311,7 +311,7 @@ def _verify(parts: ObjectParts, name: str) -> None:
 def _is_damaged(parts: ObjectParts, address: ObjectAddress, wanted: Wanted) -> bool:
     try:
         found = parts.open(address, wanted)
-    except (DamagedObject, NameMismatch, BadMetadata):
+    except DamagedObject, NameMismatch, BadMetadata:
         return True
     except FileNotFoundError:
         return file_names(parts.directory) == parts.files

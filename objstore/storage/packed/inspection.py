@@ -51,9 +51,9 @@ class PackedInspector:
         try:
             volumes = present_volumes(str(top / PACKED)).values()
             return sum((top / PACKED / volume.name).stat().st_blocks for volume in volumes) * _BLOCK_BYTES
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return 0
-        except (OSError, UnknownVersion):
+        except OSError, UnknownVersion:
             return None
 
     def sample_names(self, drive: Path, count: int) -> Iterator[tuple[Path, str, str]]:

@@ -61,7 +61,7 @@ class ReadOnlyLog:
                 head_file = Descriptor(self._fs.open_read(f"{self._directory}/{HEAD}"))
                 view = LogView.open(self._fs, self._directory, head_file, closed)
                 self._view.set(view)
-        except (Outdated, UnknownVersion):
+        except Outdated, UnknownVersion:
             self._view.set(None)
             raise BlockingIOError(errno.EAGAIN, "the log needs recovery", self._directory) from None
         return view
@@ -96,7 +96,7 @@ class PackedReader:
     def directory(self, address: ObjectAddress) -> str | None:
         try:
             self._fs.directory_status(self._log_directory)
-        except (FileNotFoundError, BlockingIOError):
+        except FileNotFoundError, BlockingIOError:
             # Some file systems do not cache missing names. A log that has appeared since the last read is cached.
             return self._directory_of(address) if self.has_directories else None
         return None

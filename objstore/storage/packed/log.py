@@ -208,7 +208,7 @@ class Log:
             with self.begin() as transaction:
                 if (transaction.view.identity, transaction.view.head.epoch) == (view.identity, view.head.epoch):
                     self._publish_checkpoint(transaction.view, checkpoint)
-        except (OSError, Outdated, DomainError):
+        except OSError, Outdated, DomainError:
             self._merge_failed_s = self.clock.monotonic()  # A write reports the error if it persists.
 
     def renumber(self) -> None:
@@ -236,7 +236,7 @@ class Log:
                 self.merge(view)
             except IndexDamaged:
                 view.index.is_damaged = True
-            except (OSError, LockTimeout):
+            except OSError, LockTimeout:
                 self._merge_failed_s = self.clock.monotonic()
 
     def verify_index(self, view: LogView) -> None:
@@ -371,7 +371,7 @@ class Log:
                 view = LogView.open(self.fs, self.directory, head_file, closed)
                 self._view.set(view)
                 return view
-            except (Outdated, IndexDamaged):
+            except Outdated, IndexDamaged:
                 must_rebuild = True
             except UnknownVersion as error:
                 raise DeviceUnavailable(self.device, f"{self.directory}/{error}") from None
@@ -409,7 +409,7 @@ class Log:
             with view.mutex:
                 is_current = view.index.progress().checkpoint >= head.checkpoint
             return is_current and not view.index.is_truncated()
-        except (FileNotFoundError, IndexDamaged):
+        except FileNotFoundError, IndexDamaged:
             return False
 
     def _is_appendable(self, view: LogView) -> bool:

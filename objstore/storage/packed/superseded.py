@@ -38,7 +38,7 @@ def postpone_removal(drive: PolicyDrive, addresses: Sequence[ObjectAddress]) -> 
         fs.make_directories(directory)
         text = "".join(f"{address.partition} {address.hash_hex}\n" for address in addresses)
         fs.create_file(f"{directory}/{random.getrandbits(64):016x}", text.encode())
-    except (DriveFull, OSError):
+    except DriveFull, OSError:
         return False
     return True
 

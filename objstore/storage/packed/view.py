@@ -104,7 +104,7 @@ class LogView:
         """Catches up with the writes of other processes. Raises Outdated or OSError."""
         try:
             status = os.stat(self._head_path)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             raise Outdated from None
         if (status.st_dev, status.st_ino) != self.identity or self.index.is_damaged:
             raise Outdated

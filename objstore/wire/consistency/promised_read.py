@@ -70,6 +70,6 @@ def state_in(headers: Mapping[str, str]) -> dict[str, str] | None:
     """Returns the state in a result, or None if it has no valid one."""
     try:
         state = json.loads(headers[STATE])
-    except (KeyError, ValueError, RecursionError):
+    except KeyError, ValueError, RecursionError:
         return None
     return state if type(state) is dict and all(type(value) is str for value in state.values()) else None

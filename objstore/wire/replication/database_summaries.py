@@ -65,7 +65,7 @@ def parse_response(asked: Sequence[int], headers: Mapping[str, str], body: bytes
             PartitionDatabases(bytes.fromhex(stamp), {name: _summary(item) for name, item in summaries.items()})
             for stamp, summaries in json.loads(body)
         ]
-    except (ValueError, TypeError, AttributeError, RecursionError):
+    except ValueError, TypeError, AttributeError, RecursionError:
         return {}
     return dict(zip(asked, found, strict=False)) if len(found) <= len(asked) else {}
 

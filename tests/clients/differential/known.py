@@ -21,7 +21,7 @@ class Known(NamedTuple):
     only: str = ""
 
     def explains(self, case: str, ours: str, minio: str) -> bool:
-        return all(map(re.fullmatch, self[:3], (case, ours, minio)))
+        return all(map(re.fullmatch, self[:3], (case, ours, minio), strict=False))
 
 
 OK, ANY = "20[046]", ".*"

@@ -121,7 +121,7 @@ class DriveS3(S3Client):
 class _DriveResponse:
     """See StreamingResponse. Reading the body raises NotCopyable."""
 
-    blocks: Generator[bytes, None, None]
+    blocks: Generator[bytes]
     headers: dict[str, str]
     size: int | None
     status: int = HTTPStatus.OK

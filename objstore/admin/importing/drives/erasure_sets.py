@@ -45,7 +45,7 @@ def deployment_on(paths: Sequence[Path], notice: Callable[[str], None], *, may_b
             formats[path] = _format_of(path, may_be_moved=may_be_moved)
         except OSError as error:
             problems.append(f"{error.filename or path}: {error.strerror}")
-        except (ValueError, TypeError, LookupError):
+        except ValueError, TypeError, LookupError:
             problems.append(f"{path / FORMAT_FILE}: the file is damaged")
     if not formats:
         raise NotCopyable(f"no drive of MinIO was found ({problems[0]})")

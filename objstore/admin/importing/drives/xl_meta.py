@@ -147,7 +147,7 @@ def _inline_offsets(stream: Any, start: int) -> Iterator[tuple[str, int]]:
         for _ in range(stream.read_map_header()):
             version_id, size_bytes = str(stream.unpack()), len(stream.unpack())
             yield version_id, start + stream.tell() - size_bytes
-    except (msgpack.UnpackException, ValueError, TypeError):
+    except msgpack.UnpackException, ValueError, TypeError:
         return
 
 

@@ -97,7 +97,7 @@ def _tables(archive: bytes) -> dict[str, Any]:
             if any(each.file_size > _TABLE_BYTES_MAX for each in members.values()):
                 raise ClientError(f"a table of the source's identities exceeds {_TABLE_BYTES_MAX >> 20} MiB")
             return {name: json.loads(files.read(each)) or {} for name, each in members.items()}
-    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError):
+    except zipfile.BadZipFile, zlib.error, EOFError, RuntimeError:
         raise ValueError from None
 
 

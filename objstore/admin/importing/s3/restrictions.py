@@ -64,7 +64,7 @@ def _denials(policy: str) -> list[_Statement]:
 def _statements(policy: str) -> list[_Statement]:
     try:
         return [dict(each) for each in _items(json.loads(policy)["Statement"])] if policy else []
-    except (ValueError, TypeError, KeyError, RecursionError):
+    except ValueError, TypeError, KeyError, RecursionError:
         raise ClientError("the policy is not a JSON document with statements") from None
 
 

@@ -129,7 +129,7 @@ def _read(directory: ClusterDirectory) -> dict[str, Any]:
         return {"settings": dict(found["settings"]), "targets": list(found["targets"])}
     except FileNotFoundError:
         return {"settings": {}, "targets": []}
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         raise CommandError(f"{path}: is damaged; remove it, and the settings that it recorded stay in effect") from None
 
 

@@ -194,7 +194,7 @@ class CandidateCheck:
             self.check_bucket()
         except CandidateKept:
             return Response(HTTPStatus.PRECONDITION_FAILED)
-        except (RulesNotApplied, ListingFailed):
+        except RulesNotApplied, ListingFailed:
             return Response(HTTPStatus.SERVICE_UNAVAILABLE)
         return None
 

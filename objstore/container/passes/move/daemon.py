@@ -110,7 +110,7 @@ class ContainerMover:
             if scope.has_device(name):
                 try:
                     found = list(sync_links.linked(self.devices.path(name), sync_links.MOVING_CONTAINERS))
-                except (OSError, DeviceUnavailable):
+                except OSError, DeviceUnavailable:
                     continue  # The replicator reports the drive, and other primaries do its work.
                 for location in found:
                     if location.partition.isdigit() and scope.has_partition(int(location.partition)):

@@ -417,5 +417,5 @@ def _last_clean_pass_s(recon_directory: Path) -> float:
     """Returns the start time of the last pass that left no work undone, also in an earlier process, or 0.0."""
     try:
         return float(recon.read(recon.recon_file(recon_directory, KIND.server)).get(_CLEAN_PASS_KEY, 0.0))
-    except (OSError, TypeError, ValueError):
+    except OSError, TypeError, ValueError:
         return 0.0

@@ -58,7 +58,7 @@ class Authtoken:
             return self._app(environ, start_response)
         try:
             refusal = self._identify(environ)
-        except (KeystoneUnavailable, FlightAborted):
+        except KeystoneUnavailable, FlightAborted:
             refusal = page(
                 HTTPStatus.SERVICE_UNAVAILABLE,
                 "The token could not be validated because the identity service is unavailable. Try again later.",

@@ -106,7 +106,7 @@ class TokenCache:
                 return None
             fields = record["identity"]
             return Identity(**{**fields, "roles": tuple(fields["roles"])}), record["until"]
-        except (InvalidToken, ValueError, KeyError, TypeError):
+        except InvalidToken, ValueError, KeyError, TypeError:
             return None
 
 

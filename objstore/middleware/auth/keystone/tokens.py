@@ -98,7 +98,7 @@ def identity_of(body: bytes) -> Identity:
         )
     except InvalidTokenDocument:
         raise
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         raise InvalidTokenDocument("the document does not describe a token") from None
 
 
@@ -106,7 +106,7 @@ def expiry_of(body: bytes) -> float:
     """Returns the expiry (Unix seconds) in the response to POST /v3/auth/tokens. Raises InvalidTokenDocument."""
     try:
         return seconds_of(json.loads(body)["token"]["expires_at"])
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         raise InvalidTokenDocument("the document does not describe a token") from None
 
 
@@ -117,7 +117,7 @@ def is_keystone_error(body: bytes) -> bool:
     """
     try:
         return isinstance(json.loads(body)["error"]["code"], int)
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         return False
 
 

@@ -586,7 +586,7 @@ def _cached_claims(environ: Environ, prefix: str, token: str) -> TokenClaims | N
         return None
     try:
         return claims_of(value[1], int(value[0]))
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         return None
 
 

@@ -71,7 +71,7 @@ def fernet_key(text: str) -> bytes:
     """Decodes a 32-byte key from base64url, the format of Fernet.generate_key(). Raises ValueError."""
     try:
         key = base64.urlsafe_b64decode(text.encode() + b"=" * (-len(text) % 4))
-    except (binascii.Error, UnicodeError):
+    except binascii.Error, UnicodeError:
         raise ValueError("not base64url") from None
     if len(key) != 32:
         raise ValueError(f"the key has {len(key)} bytes instead of 32")

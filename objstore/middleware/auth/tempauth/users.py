@@ -130,7 +130,7 @@ def _unbase64(text: str) -> str:
     try:
         padded = text.replace("-", "+") + "=" * (-len(text) % 4)
         return base64.b64decode(padded, validate=True).decode("utf-8")
-    except (binascii.Error, UnicodeError):
+    except binascii.Error, UnicodeError:
         raise ValueError("user64_ requires both names as base64-encoded UTF-8") from None
 
 
@@ -169,7 +169,7 @@ class SectionSource:
         try:
             seen = _signature(Path(file))
             ini = read_ini(Path(file))
-        except (ConfigError, OSError):
+        except ConfigError, OSError:
             return None
         sections = {name: ini.pairs(name) for name in ini.sections}
         using = {name: pairs for name, pairs in sections.items() if pairs.get("use", "").endswith(f"#{filter_name}")}

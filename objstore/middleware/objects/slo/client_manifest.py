@@ -145,7 +145,7 @@ def _inline(entry: dict[str, Any]) -> RequestedSegment | str:
     text = entry["data"]
     try:
         data = b64decode(text, validate=True) if isinstance(text, str) else b""
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         return "data must be valid base64"
     return RequestedSegment(data=data) if data else "data must be at least one byte of base64"
 

@@ -141,7 +141,7 @@ class PolicyScans:
         try:
             total = sum(1 for _ in self._packed.extents(self._next_extent))
             extents = self._packed.extents(self._next_extent)
-        except (OSError, DeviceUnavailable, LockTimeout):
+        except OSError, DeviceUnavailable, LockTimeout:
             self.cycle.note_gap()
             return
         for count, (extent, following) in enumerate(pairwise(chain(extents, [0])), 1):

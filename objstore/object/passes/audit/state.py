@@ -50,7 +50,7 @@ def parsed(content: bytes, path: str) -> SavedAuditState:
     problem = f'{path}: expected {{"partitions": [decimal names]}}; the audit restarts'
     try:
         found = json.loads(content[:SIZE_LIMIT])
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return SavedAuditState(problem=problem)
     partitions = found.get("partitions") if isinstance(found, dict) else None
     if not isinstance(partitions, list) or not all(_is_partition(name) for name in partitions):
@@ -93,7 +93,7 @@ class ExtentProgress:
         self._written_s = now_s
         try:
             saved = json.loads(fs.content(self._path) or b"")["extent"]
-        except (OSError, ValueError, LookupError, TypeError, RecursionError):
+        except OSError, ValueError, LookupError, TypeError, RecursionError:
             saved = 0
         self.extent = self._saved = saved if isinstance(saved, int) and saved > 0 else 0
 

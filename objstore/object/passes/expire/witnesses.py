@@ -53,7 +53,7 @@ class QueueWitnesses:
                 return None
             try:
                 page = [row["name"] for row in json.loads(reply.body or b"[]")] if reply.is_success else []
-            except (ValueError, TypeError, KeyError):
+            except ValueError, TypeError, KeyError:
                 return None
             found.update(page)
             if len(page) < _PAGE_ROWS:

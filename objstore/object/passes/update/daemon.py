@@ -168,7 +168,7 @@ class ObjectUpdater:
         """Returns the number of quarantined objects of all policies."""
         try:
             found = quarantined(self.devices.path(device))
-        except (OSError, DeviceUnavailable):
+        except OSError, DeviceUnavailable:
             return 0
         return sum(found.get(policy.directory("objects"), 0) for policy in self.policies)
 

@@ -45,7 +45,7 @@ def row_for_many(update: DeferredUpdate, policy_index: int) -> ContainerUpdate |
     try:
         index = int(update.headers.get(POLICY_INDEX, policy_index))
         return decode(update.op, (update.account, update.container, update.obj), update.headers.get, index)
-    except (BadRequest, ValueError):
+    except BadRequest, ValueError:
         return None
 
 

@@ -84,7 +84,7 @@ class RowResender:
         if device not in self._done_s:
             try:
                 self._done_s[device] = float(self._file(device).read_text())
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 self._record(device, now_s)
         done_s = self._done_s[device]
         if abs(now_s - self._tried_s.get(device, done_s)) < self.interval_s / TURNS:

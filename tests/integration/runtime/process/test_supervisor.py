@@ -30,7 +30,7 @@ def is_alive(pid):
     try:
         with open(f"/proc/{pid}/stat") as file:
             return file.read().rpartition(")")[2].split()[0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):  # The second: it has gone since the file was opened.
+    except FileNotFoundError, ProcessLookupError:  # The second: it has gone since the file was opened.
         return False
 
 

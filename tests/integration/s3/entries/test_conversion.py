@@ -168,7 +168,7 @@ def test_a_conversion_can_be_killed_before_each_of_its_writes(nodes, wanted, str
         faults.kill_at(number)
         try:
             bucket.convert(wanted)
-        except (Killed, AssertionError):
+        except Killed, AssertionError:
             faults.end()
         else:
             faults.end()

@@ -21,7 +21,7 @@ def assert_sums_match_rows(engine, power):
     view = engine.drive("sda", 0).log.view()
     rows = {each: view.partition_rows(each, power) for each in range(1 << power)}
     assert view.sums_of(list(rows), power) == {
-        each: (len(found), sum(map(fingerprint, found, found.values()))) for each, found in rows.items()
+        each: (len(found), sum(map(fingerprint, found, found.values(), strict=False))) for each, found in rows.items()
     }
     assert view.partitions(power) == {each for each, found in rows.items() if found}
 
