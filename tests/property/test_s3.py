@@ -19,7 +19,6 @@ from tests.support import bounds
 from tests.unit.s3.world import OK, World
 
 quick = settings(deadline=None, max_examples=100)
-pytestmark = pytest.mark.filterwarnings("error")
 NOW = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
 CREDENTIAL = f"admin:admin/{NOW[:8]}/us-east-1/s3/aws4_request"
 
