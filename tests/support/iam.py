@@ -216,5 +216,5 @@ class MockIssuer:
         """Returns an ID token. A claim that is None is left out."""
         claims = {"iss": self.url, "sub": "ann", "aud": "app", "exp": int(time.time()) + 600, **claims}
         present = {name: value for name, value in claims.items() if value is not None}
-        key = None if algorithm == "none" else key or self.keys["first"]
+        key = None if algorithm == "none" else jwt.Key.load(key or self.keys["first"], algorithm)
         return jwt.encode(present, key, algorithm, {"kid": "first", **dict(header)})
