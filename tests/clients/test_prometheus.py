@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import urllib.error
 import urllib.request
 from contextlib import contextmanager
 from pathlib import Path
@@ -141,6 +142,9 @@ class Server:
     def is_there(self):
         try:
             return self.ask("status/buildinfo")
+        except urllib.error.HTTPError as error:
+            error.close()
+            return None
         except OSError:
             return None
 
