@@ -32,6 +32,8 @@ HELM = "kubernetes-helm=4.2.0"
 MINIO_GO = ("github.com/minio/minio-go/v7@v7.4.1", "h1:PtU/zIOfQRWZ+QydXAZysc+xZYHdG+BBR4Z6TUvy73w=")
 """The module and its checksum. The module's own go.sum has those of its dependencies."""
 GO = "go-nocgo=1.26"
+HADOOP_JAVA = "openjdk=17.0.18"
+"""Hadoop 3.3 calls Subject.getSubject(), which fails from Java 23 on."""
 NODE_MAJOR_MIN = 26
 _MAVEN_CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath"
 
@@ -150,7 +152,7 @@ def from_conda_forge(program: str, package: str) -> Path:
 
 def hadoop() -> tuple[Path, str]:
     """Java, and the class path of the jars that hadoop/pom.xml names (about 350 MB). Raises ToolsMissing."""
-    return from_maven("hadoop")
+    return from_conda_forge("java", HADOOP_JAVA), from_maven("hadoop")[1]
 
 
 def from_maven(name: str) -> tuple[Path, str]:
