@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from tests.installation.checkout import ROOT, run
+from tests.support.packages import apt_install
 
 COMMITS = {"0.1": "e9f9145", "0.2": "85a1b8db", "0.3": "e876efb6", "0.4": "99938818", "0.5": "6255447a"}
 """The commit of each release."""
@@ -22,6 +23,17 @@ def is_in_history(commit: str) -> bool:
     """A shallow clone has only the last commits, an archive none."""
     found = subprocess.run(["git", "cat-file", "-e", f"{commit}^{{commit}}"], cwd=ROOT, capture_output=True)
     return found.returncode == 0
+
+
+def system_python() -> str:
+    """Returns the interpreter on which users ran the earlier releases. Raises ToolsMissing.
+
+    Release 0.1 also needs os.RWF_NOWAIT, which conda-forge's builds lack.
+    """
+    python = "/usr/bin/python3"
+    if not os.path.exists(python) or subprocess.run([python, "-c", "import ensurepip"], capture_output=True).returncode:
+        apt_install(["python3-venv"])
+    return python
 
 
 def installed(commit: str, checkout: Path, python: str = sys.executable) -> Path:

@@ -7,6 +7,7 @@ uses the features of S3.
 import json
 import random
 import re
+import sys
 import threading
 import time
 from collections import Counter
@@ -225,12 +226,12 @@ def prepared(machine, has_features, is_brief):
     return machine
 
 
-def installed(release, folder):
+def installed(release, folder, python=sys.executable):
     """Returns the command of an earlier release."""
     commit = releases.COMMITS[release]
     if not releases.is_in_history(commit):
         pytest.skip(f"{commit} is not in this clone's history (git fetch --unshallow)")
-    return (releases.installed(commit, folder / "earlier"),)
+    return (releases.installed(commit, folder / "earlier", python),)
 
 
 def start_three(machines, program, has_features, is_brief=False):
@@ -274,7 +275,7 @@ def test_machines_of_the_last_release_are_upgraded_one_at_a_time(tmp_path):
 @pytest.mark.parametrize("release", ["0.1", "0.5"])
 def test_machines_are_upgraded_and_rolled_back_one_at_a_time(release, tmp_path):
     records.note("upgrade", f"three machines from {release} and back, under load")
-    earlier, has_features = installed(release, tmp_path), release == "0.5"
+    earlier, has_features = installed(release, tmp_path, releases.system_python()), release == "0.5"
     with Machines(tmp_path) as machines:
         first = start_three(machines, earlier, has_features)
         recorded = filled_with_features(first) if has_features else filled(first, "admin:admin")
