@@ -41,6 +41,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from tests.support.cluster import like_a_newcomers
+from tests.support.tracing import prepare_for_tracing
 
 CONTAINER = "/sda/17/AUTH_test/c"
 SENT = {
@@ -239,6 +240,8 @@ def main() -> None:
         "--whole", action="store_true", help="with --arriving: measure object PUTs to a complete cluster"
     )
     options = parser.parse_args()
+    if options.profile:
+        prepare_for_tracing()
     root = Path(tempfile.mkdtemp(dir=options.dir))
     try:
         if options.whole:

@@ -33,6 +33,7 @@ from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.container_updates import UpdateDelivery
 from objstore.object.updates.delivery import ContainerReplica
 from objstore.wire.container_update import ContainerUpdate
+from tests.support.tracing import prepare_for_tracing
 
 SMALL, LARGE = 4096, 64 << 20
 PARTITIONS = 64
@@ -173,6 +174,8 @@ def main() -> None:
     parser.add_argument("--only", default="", help="measure only operations whose name contains this text")
     parser.add_argument("--profile", action="store_true")
     options = parser.parse_args()
+    if options.profile:
+        prepare_for_tracing()
     root = Path(tempfile.mkdtemp(dir=options.dir))
     try:
         for name, size, action in operations(Bench(root / "node", TakeEverything())):

@@ -59,6 +59,9 @@ def _name_of(file, function):
 
 
 if __name__ == "__main__":
+    from tracing import prepare_for_tracing
+
+    prepare_for_tracing()
     FOLDER = sys.argv.pop(1)
     sys.path.pop(0)
     os.register_at_fork(after_in_child=lambda: count_calls(FOLDER))
