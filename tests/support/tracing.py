@@ -11,7 +11,7 @@ _TOOL = 4
 
 
 def prepare_for_tracing():
-    """Instruments every function at its first call, and costs nothing afterwards. Call it before any green thread."""
+    """Instruments every function at its first call. Call it before any green thread."""
     monitoring = sys.monitoring
     monitoring.use_tool_id(_TOOL, __name__)
     monitoring.register_callback(_TOOL, monitoring.events.PY_START, lambda *_: monitoring.DISABLE)
