@@ -112,7 +112,7 @@ def javascript_sdk() -> tuple[Path, Path]:
     found = programs({"node": "nodejs", "npm": "npm"})
     version = subprocess.run([found["node"], "--version"], capture_output=True, text=True, check=True).stdout.strip()
     if int(version.removeprefix("v").partition(".")[0]) < NODE_MAJOR_MIN:
-        raise ToolsMissing(f"the AWS SDK for JavaScript needs Node.js {NODE_MAJOR_MIN} or later, not {version}")
+        raise ToolsMissing(f"the tests of the JavaScript SDK need Node.js {NODE_MAJOR_MIN} or later, not {version}")
     lock = HERE / "javascript" / "package-lock.json"
 
     def npm_install(folder: Path) -> None:
