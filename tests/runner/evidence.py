@@ -54,7 +54,9 @@ def _runs(runs, history):
         attempts = [record.attempts[-1] for record in records if record.has_passed]
         commits = _range([commit[:8] for commit in sorted({each.commit for each in attempts}, key=history.index)])
         dates, counts = _range(sorted({each.date for each in attempts})), Counter(each.python for each in attempts)
-        pythons = [python + f" ({count} parts)" * (len(counts) > 1) for python, count in sorted(counts.items())]
+        pythons = sorted(counts)
+        if len(pythons) > 1:
+            pythons = [f"{each} ({counts[each]} part{'s' * (counts[each] > 1)})" for each in pythons]
         rows.append((f"`{command}`", commits, dates, ", ".join(pythons), f"{len(attempts)} of {len(records)}"))
     return "## Runs", _table(("run", "commits", "dates", "Python", "parts that passed"), rows)
 

@@ -153,6 +153,9 @@ def test_the_evidence_counts_only_what_passed_and_names_the_rest(tmp_path):
         record("old", test("e"), {"exit_code": 0}, commit="0" * 40),
     ]
     default = record("default", test("renamed", "failed"), {"exit_code": 1}, begin(), good, {"exit_code": 0})
+    newer = record("newer", begin() | {"python": "3.15"}, good, {"exit_code": 0})
+    mixed = evidence.page([default], [*complete, newer], ["d" * 40, "c" * 40])
+    assert "| 3.11 (2 parts), 3.15 (1 part) | 3 of 6 |" in mixed
     page = evidence.page([default], complete, ["d" * 40, "c" * 40])
     for line in (
         "| `./bin/runtests --all` | dddddddd to cccccccc | 2027-01-01 | 3.11 | 2 of 5 |",
