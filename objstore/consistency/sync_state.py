@@ -14,9 +14,10 @@ replicas have backfilled it (replication/backfill.py). Its servers report this i
     <recon_cache_path>/votes-<drive>-<datadir>
                                    <marker> <inode> <marker> <inode>            the last two <drive>/votes/<datadir>
 
-A marker is random. The record in recon_cache_path is kept off the drive, so it identifies the drive: if the drive lacks
-the recorded file, it was emptied, and if it has a different file, it was restored from a copy. Without a record, the
-drive's own file is trusted. A drive with none of these files is untracked and counts as in sync. Other releases and
+A marker is random, but takes its first half from the file that it replaces. The record in recon_cache_path is kept off
+the drive, so it identifies the drive: if the drive lacks the recorded file, it was emptied, and if it has a different
+file, it was restored from a copy. If the first half of the marker differs too, it is another drive. Without a record,
+the drive's own file is trusted. A drive with none of these files is untracked and counts as in sync. Other releases and
 Swift ignore these files.
 
 An engine that has lost data replaces the drive's file with an empty one, under a lock on the directory.
@@ -46,6 +47,7 @@ REMEMBERED_S = 604_800.0
 STALE_PARTITIONS = "without_vote"
 """The name of the replicator's counter of partitions that are still stale after a pass."""
 _MARK_BYTES = 8
+_INHERITED_DIGITS = 8
 _LOCK_TIMEOUT_S = 10.0
 
 
@@ -96,6 +98,11 @@ def _power_of(count: int) -> int:
 def _checksum_line(text: str) -> str:
     """The full stop keeps the line from passing for a ring version if a line break before it is damaged."""
     return f"{zlib.crc32(text.encode()):08x}.\n"
+
+
+def _names(record: list[str], identity: list[str]) -> bool:
+    """Returns whether a record names the file with this marker and inode."""
+    return bool(identity) and identity in (record[:2], record[2:])
 
 
 NONE = SyncState()
@@ -176,7 +183,10 @@ class SyncStateStore:
             raise OSError(errno.EAGAIN, str(error), directory) from None
 
     def _write(self, fs: Fs, drive: str, ballot: SyncState) -> SyncState:
-        ballot = replace(ballot, mark=secrets.token_hex(_MARK_BYTES), written_s=self._clock.now().seconds)
+        previous = self._identity(drive)
+        inherited = previous[0][:_INHERITED_DIGITS] if previous else ""
+        mark = inherited + secrets.token_hex(_MARK_BYTES)[len(inherited) :]
+        ballot = replace(ballot, mark=mark, written_s=self._clock.now().seconds)
         head = f"{ballot.mark} {ballot.count} {ballot.written_s:.0f}"
         text = f"{head}\n{' '.join(sorted(ballot.partitions, key=int))}\n"
         if ballot.arrived:
@@ -195,21 +205,29 @@ class SyncStateStore:
                 os.close(fd)
             # The drive must stay in sync at every step. An existing record names the new file before the rename, and
             # keeps the previous one. A first record comes after the rename, or the drive would appear to be emptied.
-            recorded = self._recorded(drive)
+            # It never keeps a file that the drive lacks, because that drive would be trusted if it returned.
+            recorded, own = self._recorded(drive), [mark, str(inode)]
             if recorded is not None:
-                self._record(fs, drive, [ballot.mark, str(inode), *recorded[:2]])
+                self._record(fs, drive, own + (previous if _names(recorded, previous) else own))
             fs.rename_durable(temporary, path)
         except BaseException:
             fs.unlink(temporary)
             raise
         if recorded is None:
-            self._record(fs, drive, [ballot.mark, str(inode)])
+            self._record(fs, drive, own)
         return ballot
 
     def is_replacement(self, drive: str) -> bool:
-        """Returns whether a new drive has taken the place of a tracked one, until the next write(). Raises OSError."""
-        if os.path.lexists(self._path(drive)) or self._recorded(drive) is None:
+        """Returns whether another drive has taken the place of a tracked one, until the next write(). Raises OSError.
+
+        That includes a drive which returns after it has been replaced.
+        """
+        if (recorded := self._recorded(drive)) is None:
             return False
+        if os.path.lexists(self._path(drive)):
+            # Both recorded markers must differ, so that damage to one of them does not report a loss.
+            found, marks = self._identity(drive), {each[:_INHERITED_DIGITS] for each in recorded[::2]}
+            return bool(found) and len(recorded) == 4 and found[0][:_INHERITED_DIGITS] not in marks
         return os.access(f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}", os.F_OK) or not self._predates_record(drive)
 
     def _predates_record(self, drive: str) -> bool:
@@ -230,25 +248,35 @@ class SyncStateStore:
 
     def _read(self, drive: str) -> SyncState:
         """Reads the drive's file. Returns NONE if it is damaged, belongs to another drive or is too old."""
-        try:
-            with open(self._path(drive), encoding="ascii") as file:
-                found = os.fstat(file.fileno())
-                lines, checksum = [file.readline() for _ in range(3)], file.read()
-            if checksum not in ("", _checksum_line("".join(lines))) or not lines[1].endswith("\n"):
-                return NONE
-            mark, count, written_s = lines[0].split()
-            partitions = frozenset(lines[1].split())
-            version, *arrived = lines[2].split() or ["0"]
-            ballot = SyncState(partitions, int(count), mark, float(written_s), frozenset(arrived), int(version))
-        except OSError, ValueError:
+        if (parsed := self._parsed(drive)) is None:
             return NONE
-        recorded = self._recorded(drive)
-        if recorded is not None and [mark, str(found.st_ino)] not in (recorded[:2], recorded[2:]):
+        (ballot, found), recorded = parsed, self._recorded(drive)
+        if recorded is not None and not _names(recorded, [ballot.mark, str(found.st_ino)]):
             return NONE
         if self._clock.now().seconds - ballot.written_s > self._remembered_s:
             return NONE
         self._known[drive] = (found.st_ino, found.st_mtime_ns), ballot
         return ballot
+
+    def _identity(self, drive: str) -> list[str]:
+        """Returns the marker and the inode of the drive's file as a record has them, or [] without an intact file."""
+        parsed = self._parsed(drive)
+        return [] if parsed is None else [parsed[0].mark, str(parsed[1].st_ino)]
+
+    def _parsed(self, drive: str) -> tuple[SyncState, os.stat_result] | None:
+        """Returns the contents and the status of the drive's file, or None if it is missing or damaged."""
+        try:
+            with open(self._path(drive), encoding="ascii") as file:
+                found = os.fstat(file.fileno())
+                lines, checksum = [file.readline() for _ in range(3)], file.read()
+            if checksum not in ("", _checksum_line("".join(lines))) or not lines[1].endswith("\n"):
+                return None
+            mark, count, written_s = lines[0].split()
+            partitions = frozenset(lines[1].split())
+            version, *arrived = lines[2].split() or ["0"]
+            return SyncState(partitions, int(count), mark, float(written_s), frozenset(arrived), int(version)), found
+        except OSError, ValueError:
+            return None
 
     def _is_tracked(self, drive: str) -> bool:
         new = f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}"

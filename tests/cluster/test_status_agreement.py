@@ -191,6 +191,36 @@ def test_an_empty_drive_that_nobody_has_announced_is_a_loss_but_a_missing_sync_s
 
 
 @pytest.mark.long
+def test_the_writes_to_a_temporary_drive_are_a_loss_when_the_original_returns(tmp_path):
+    def write(prefix):
+        assert {cluster.request("PUT", f"/box/{prefix}{number}", b"x")[0] for number in range(40)} == {201}
+
+    def statuses(prefix):
+        return {cluster.request("GET", f"/box/{prefix}{number}")[0] for number in range(40)}
+
+    with closing(Cluster(tmp_path / "c", nodes=3, replicas=1)) as cluster:
+        root = cluster.start().directory.root
+        assert cluster.request("PUT", "/box")[0] == 201
+        write("first-")
+        until(lambda: len(list(root.glob("cache/*/votes-*-objects"))) == 3, "the nodes have records of their drives")
+        until(lambda: list(root.glob("nodes/*/*/containers/**/*.db")), "the bucket has its database")
+        cluster.stop()
+        drive = next(each for each in root.glob("nodes/*/*") if not list(each.glob("[ac]*s/*/*/*/*.db")))
+        drive.rename(tmp_path / "original")
+        drive.mkdir()
+        cluster.start()
+        until((drive / "votes/objects").exists, "the replicator has visited the temporary drive")
+        write("second-")
+        cluster.stop()
+        shutil.rmtree(drive)
+        (tmp_path / "original").rename(drive)
+        cluster.start()
+        assert statuses("second-") == {200, 503}
+        until(lambda: "an unknown number of objects" in status(cluster)[1], "the loss is reported")
+        assert (statuses("first-"), statuses("second-")) == ({200}, {200, 503})
+
+
+@pytest.mark.long
 def test_a_change_has_one_figure_and_is_no_problem(tmp_path):
     with closing(Cluster(tmp_path / "c", nodes=3).init()) as cluster:
         root = cluster.directory.root

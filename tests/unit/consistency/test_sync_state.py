@@ -213,3 +213,56 @@ def test_a_replacement_is_told_from_a_drive_that_lost_its_state(drive, labelled_
 def test_a_drive_that_returns_after_its_absence_was_recorded_is_still_in_sync(drive):
     distrust(Fs(), drive.memory, "d1", ["objects", "containers"])
     assert drive.has() == [0, 3] and drive.has(drive.votes("containers")) == []
+
+
+def exchange(drive):
+    """Exchanges the drive with a spare one, which is blank the first time."""
+    spare, passing = drive.path.with_name("spare"), drive.path.with_name("passing")
+    spare.mkdir(exist_ok=True)
+    drive.path.rename(passing)
+    spare.rename(drive.path)
+    passing.rename(spare)
+
+
+@pytest.mark.parametrize("write_count", [1, 2, 3])
+def test_a_drive_that_returns_after_another_was_used_is_a_stale_replacement(drive, write_count):
+    for _ in range(3):
+        exchange(drive)
+        assert drive.votes().is_replacement("d1") and drive.has() == []
+        for _ in range(write_count):
+            drive.mark("3")
+        assert not drive.votes().is_replacement("d1") and drive.has() == [3]
+
+
+@pytest.mark.parametrize("what", [copied, older, long_away, damaged])
+def test_the_same_drive_is_no_replacement_although_it_is_stale(drive, what):
+    drive.mark("0", "3")
+    what(drive)
+    assert drive.has() == [] and not drive.votes().is_replacement("d1")
+
+
+@pytest.mark.parametrize("write_count", [0, 1, 3])
+def test_no_damage_to_the_record_makes_a_drive_a_replacement(drive, write_count):
+    record = drive.memory / "votes-d1-objects"
+    older_record = record.read_bytes()
+    for _ in range(write_count):
+        drive.mark("0", "3")
+    intact = record.read_bytes()
+    flips = [(at, 1 << bit) for at in range(len(intact)) for bit in range(8)]
+    flipped = [intact[:at] + bytes([intact[at] ^ bit]) + intact[at + 1 :] for at, bit in flips]
+    for content in (*flipped, *(intact[:size] for size in range(len(intact))), bytes(len(intact)), older_record):
+        record.write_bytes(content)
+        assert not drive.votes().is_replacement("d1"), content
+
+
+def test_a_drive_stays_in_sync_after_several_interrupted_writes(drive):
+    class Failing(Fs):
+        def rename_durable(self, source, target):
+            if target.endswith("votes/objects"):
+                raise OSError("cut off")
+            super().rename_durable(source, target)
+
+    for _ in range(3):
+        with pytest.raises(OSError):
+            drive.votes().write(Failing(), "d1", SyncState(frozenset("5"), 8))
+    assert drive.has() == [0, 3]
