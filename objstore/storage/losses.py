@@ -14,8 +14,6 @@ from objstore.storage.resolve import META, LiveSet, ObjectFile, resolve
 
 UNREADABLE = "unreadable"
 """The marker of an object that is still in place, but whose read has failed with an I/O error."""
-UNKNOWN_HASH, UNIDENTIFIED = "0" * 32, "unidentified"
-"""The hash and the name of the marker of a drive that has lost writes, and does not know which."""
 
 _INDEX = re.compile(r"#[0-9]+")
 

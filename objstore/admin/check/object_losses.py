@@ -25,7 +25,7 @@ from objstore.admin.check.subjects import CheckSubject, subject_of
 from objstore.admin.check.unidentified import unidentified_finding
 from objstore.consistency.quorum import majority
 from objstore.core.timestamp import Timestamp
-from objstore.storage.losses import UNKNOWN_HASH
+from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 from objstore.storage.resolve import DATA, META, TOMBSTONE
 from objstore.wire.check import CheckOperation
 

@@ -30,7 +30,7 @@ from objstore.admin.check.subjects import CheckSubject
 from objstore.consistency.quorum import majority, vouching_count
 from objstore.core.policy import Policy
 from objstore.core.timestamp import Timestamp
-from objstore.storage.losses import UNKNOWN_HASH
+from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 from objstore.storage.resolve import DATA, data_name, meta_name, tombstone_name
 from objstore.wire.check import CheckOperation, RowTimes
 

@@ -11,7 +11,7 @@ from objstore.core.names import quoted
 from objstore.core.policy import Policies
 from objstore.ring.model import Ring
 from objstore.runtime.disk.damage_census import MARKED_COUNTED, kind_of_datadir
-from objstore.storage.losses import UNKNOWN_HASH
+from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 
 _NOUNS = {"account": "account listing", "container": "bucket listing", "object": "object"}
 _BUCKETS_NAMED = 3

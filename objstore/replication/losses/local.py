@@ -9,13 +9,13 @@ from itertools import islice
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.core.part_power import partition_at
-from objstore.runtime.disk.damage_markers import DamageMarkers
+from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress, is_hash
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Engine
-from objstore.storage.losses import UNIDENTIFIED, UNKNOWN_HASH, UNREADABLE, lost_names, with_index
+from objstore.storage.losses import UNREADABLE, lost_names, with_index
 from objstore.storage.resolve import LiveSet
 from objstore.wire.replication.losses import ITEMS_MAX, LossQuery, LossReport, ObjectNames
 

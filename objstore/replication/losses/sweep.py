@@ -31,12 +31,13 @@ from objstore.replication.losses.local import LocalLosses
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.errors import is_read_error
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
 from objstore.storage.fragments import is_committed, parts_to_verify
-from objstore.storage.losses import UNIDENTIFIED, UNKNOWN_HASH, UNREADABLE, file_named, has_reached, lost_names
+from objstore.storage.losses import UNREADABLE, file_named, has_reached, lost_names
 from objstore.storage.replicas import AuditFailure
 from objstore.storage.resolve import TOMBSTONE, resolve
 from objstore.wire.replication.losses import ITEMS_MAX, LossQuery, LossReport, ObjectNames

@@ -17,6 +17,8 @@ from contextlib import contextmanager, suppress
 from objstore.runtime.disk.fs import Fs
 
 DIRECTORY = "damaged"
+UNKNOWN_HASH, UNIDENTIFIED = "0" * 32, "unidentified"
+"""The hash and the name of the marker of a drive that has lost data, and does not know which."""
 _PREFIX_DIGITS = 16
 _ADD_ATTEMPTS = 5
 

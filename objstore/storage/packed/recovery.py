@@ -28,9 +28,9 @@ from dataclasses import dataclass
 
 from objstore.runtime.disk import prepared
 from objstore.runtime.disk.bad_blocks import overwrite_bad_pages, read_around
+from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
-from objstore.storage.losses import UNIDENTIFIED, UNKNOWN_HASH
 from objstore.storage.packed import index as indexes
 from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness, witness_path
 from objstore.storage.packed.index import Index, IndexDamaged, index_path

@@ -19,9 +19,8 @@ from objstore.cluster.status.damage import damage_problems
 from objstore.cluster.status.report import cluster_status
 from objstore.cluster.strict_json import Fields
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.disk.damage_markers import DamageMarkers
+from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.losses import UNIDENTIFIED, UNKNOWN_HASH
 from tests.integration.cli.test_status_facts import directory, processes  # noqa: F401
 
 HASH = "a" * 32

@@ -18,10 +18,10 @@ from objstore.proxy.register import SealedRegisters
 from objstore.replication import backfill
 from objstore.replication.losses import sweep
 from objstore.ring.formats.ring_file import load
-from objstore.runtime.disk.damage_markers import DamageMarkers
+from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
-from objstore.storage.losses import UNIDENTIFIED, UNKNOWN_HASH, UNREADABLE
+from objstore.storage.losses import UNREADABLE
 from objstore.storage.packed.log import Rebuilding
 from objstore.storage.packed.rows import entries_of
 from tests.integration.s3.test_snapshots import Bucket
