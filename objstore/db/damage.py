@@ -2,6 +2,7 @@
 
     <hash>.db            the replica may lack settings and rows
     <hash>.db.pending    it may lack rows, but it has its settings
+    unidentified         the drive may have lost any database of which it has no file; the hash is UNKNOWN_HASH
 
 A replica with a marker is *incomplete*, whether or not it has a file. The modification time of a marker is that of the
 latest loss, so that a repair which began earlier cannot end it. The functions block, and raise OSError or LockTimeout.
@@ -15,8 +16,8 @@ from collections.abc import Mapping
 from contextlib import AbstractContextManager, suppress
 from enum import IntEnum
 
-from objstore.db.location import Location
-from objstore.runtime.disk.damage_markers import DamageMarkers
+from objstore.db.location import Location, is_hash
+from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
 
 _LOCK_TIMEOUT_S = 10.0
@@ -35,15 +36,22 @@ class Loss(IntEnum):
 
 def loss_of(fs: Fs, location: Location) -> Loss:
     """A healthy drive pays for one failed lookup."""
-    names = _markers(fs, location).of(location.hash)
-    if not names:
+    if not (markers := _markers(fs, location)).exist():
         return Loss.NONE
+    if not (names := markers.of(location.hash)):
+        return Loss.SETTINGS if markers.of(UNKNOWN_HASH) and not _has_file(location) else Loss.NONE
     return Loss.ROWS if names == [marker_name(location, Loss.ROWS)] and _has_file(location) else Loss.SETTINGS
 
 
 def has_any_marker(fs: Fs, location: Location) -> bool:
     """Returns whether any database of this kind on the drive may have a marker. That is a single lookup."""
     return _markers(fs, location).exist()
+
+
+def marked_databases(fs: Fs, device_path: str, datadir: str) -> list[str]:
+    """Returns the sorted hashes of the databases that may have markers of their own."""
+    hashes = DamageMarkers(fs, device_path, datadir).hashes()
+    return [each for each in hashes if is_hash(each) and each != UNKNOWN_HASH]
 
 
 def marker_name(location: Location, loss: Loss) -> str:
@@ -57,6 +65,11 @@ def mark(fs: Fs, location: Location, loss: Loss) -> None:
     with _locked(fs, location):
         _markers(fs, location).add(location.hash, [name])
         os.utime(_markers(fs, location).path(location.hash, name), ns=(now_ns, now_ns))
+
+
+def mark_unidentified(fs: Fs, device_path: str, datadir: str) -> None:
+    """Durably records that a drive has taken the place of one that had the only replicas of its databases."""
+    DamageMarkers(fs, device_path, datadir).add(UNKNOWN_HASH, [UNIDENTIFIED])
 
 
 def marker_times(fs: Fs, location: Location) -> MarkerTimes:

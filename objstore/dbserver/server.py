@@ -173,6 +173,11 @@ class DatabaseServer:
             is_in_sync, request.environ[FIRST_LOOK] = database.read_in_thread(
                 lambda: (self.votes.covers(path.device, hash_hex), losses.look(database))
             )
+            if not is_in_sync and self._has_one_replica(digest):
+                # The replicator marks a replaced drive too, but clients can arrive before its first pass.
+                if database.read_in_thread(self.votes.is_replacement, path.device):
+                    losses.mark_unidentified(database)
+                del request.environ[FIRST_LOOK]
             response = handler(request)
             if not is_in_sync:
                 response.headers |= STALE_HEADERS
@@ -180,6 +185,10 @@ class DatabaseServer:
             return response
 
         return respond
+
+    def _has_one_replica(self, digest: bytes) -> bool:
+        ring = self.ring.find()
+        return ring is not None and len(ring.members(ring.partition(digest))) == 1
 
     def _primaries(self, digest: bytes) -> dict[str, str]:
         named, required = self.ring.named_primaries(digest)

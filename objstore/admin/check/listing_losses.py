@@ -32,6 +32,7 @@ from objstore.core.snapshots import catalog_of
 from objstore.db import metadata as meta
 from objstore.db.stat_times import NEVER
 from objstore.peers.node_client import Reply
+from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 from objstore.wire.check import CheckOperation, DatabaseDescription, DatabaseSettings, ListedRow
 from objstore.wire.incomplete import NEEDS_NOTHING
 from objstore.wire.seals import ReplicaSeal
@@ -67,11 +68,15 @@ def _nameless(
 ) -> CheckFinding | None:
     if not markers:
         return None
-    subject, labels = CheckSubject(item=f"listing with the hash {hash_hex}"), [each.drive.label for each in markers]
-    detail = "it is lost, and nothing on the drives has its name"
+    item, detail = f"listing with the hash {hash_hex}", "it is lost, and nothing on the drives has its name"
+    text = "It listed nothing that still exists. Its name gets 404 instead of 503, and can be created again."
+    if hash_hex == UNKNOWN_HASH:
+        noun = "accounts" if datadir == "accounts" else "buckets"
+        item, detail = f"listings of unknown {noun}", "a replaced drive had their only replicas"
+        text = f"The {noun} that this plan does not name get 404 instead of 503, and new ones can be created again."
+    subject, labels = CheckSubject(item=item), [each.drive.label for each in markers]
     if doubt := context.drives.doubt_about(ring_of_datadir(datadir), hash_hex):
         return CheckFinding(FindingKind.UNREACHABLE, subject, f"{detail}; {doubt}", labels, has_marker=True)
-    text = "It listed nothing that still exists. Its name gets 404 instead of 503, and can be created again."
     loss = AcceptableLoss(text, "", lambda: _end_losses(context, markers))
     return CheckFinding(FindingKind.LOST_LISTING, subject, detail, labels, loss=loss, has_marker=True)
 

@@ -32,11 +32,12 @@ def damage_problems(facts: ClusterSnapshot, losses: Mapping[str, int]) -> Iterat
     for disk in (each for each in facts.disks if each.damaged):
         is_at_risk = any(drive_counts[each] >= facts.spare_copies.get(each[0], 0) for each in disk.damaged)
         severity = ClusterHealth.DATA_AT_RISK if is_at_risk else ClusterHealth.DEGRADED
-        counts = Counter(_NOUNS.get(kind_of_datadir(datadir), "item") for datadir, _ in disk.damaged)
-        amounts = {noun: _counted(count, noun) for noun, count in sorted(counts.items())}
-        if any(hash_hex == UNKNOWN_HASH for _, hash_hex in disk.damaged):
-            amounts["object"] = "an unknown number of objects"
-        text = f"drive {disk.node}/{disk.device} has damaged or lost its copy of {' and '.join(amounts.values())}"
+        counts = Counter(_noun_of(datadir) for datadir, _ in disk.damaged)
+        unknown = {_noun_of(datadir) for datadir, hash_hex in disk.damaged if hash_hex == UNKNOWN_HASH}
+        amounts = [_counted(count, noun) for noun, count in sorted(counts.items()) if noun not in unknown]
+        if unknown:
+            amounts.append("an unknown number of " + " and ".join(f"{noun}s" for noun in sorted(unknown)))
+        text = f"drive {disk.node}/{disk.device} has damaged or lost its copy of {' and '.join(amounts)}"
         yield HealthProblem(severity, "damaged", disk.node, text + "; no spare copy is left" * is_at_risk)
     for node, count in facts.others.damaged.items():
         text = f"node {node} knows of {_counted(count, 'damaged or lost item')}"
@@ -46,6 +47,10 @@ def damage_problems(facts: ClusterSnapshot, losses: Mapping[str, int]) -> Iterat
         more = f" and {len(losses) - _BUCKETS_NAMED} more" * (len(losses) > _BUCKETS_NAMED)
         text = f"the last check could not read {_counted(sum(losses.values()), 'item')} of {names}{more}"
         yield HealthProblem(ClusterHealth.DATA_AT_RISK, "damaged", "", text)
+
+
+def _noun_of(datadir: str) -> str:
+    return _NOUNS.get(kind_of_datadir(datadir), "item")
 
 
 def _counted(count: int, noun: str) -> str:

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.daemon.context import DaemonContext
+from objstore.db import damage
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.database import Databases
 from objstore.db.kind import DatabaseKind
@@ -55,6 +56,10 @@ def make_replicator(
     sync_states = SyncStateStore(
         surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age
     )
+
+    def mark_loss(device: str) -> None:
+        damage.mark_unidentified(databases.fs, f"{surroundings.devices.root}/{device}", kind.datadir)
+
     return DatabaseReplicator(
         name=surroundings.name,
         databases=databases,
@@ -77,7 +82,9 @@ def make_replicator(
             settings.reclaim_age, settings.handoffs_only, settings.handoff_delete, cluster.is_strong
         ),
         memory=settings.recon_directory,
-        catching_up=Backfill(sync_states, databases.fs, clock, peers.catch_up, ring_age_s=reloading.file_age_s),
+        catching_up=Backfill(
+            sync_states, databases.fs, clock, peers.catch_up, mark_loss=mark_loss, ring_age_s=reloading.file_age_s
+        ),
         tracker=horizon_tracker(surroundings, kind.server, settings.reclaim_age, settings.conn_timeout),
     )
 

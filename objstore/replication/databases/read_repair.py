@@ -21,7 +21,7 @@ from objstore.core.errors import BadRequest, Damaged, DomainError, NotFound
 from objstore.core.names import BackendPath
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import ZERO
-from objstore.db import losses, on_disk, second_copy
+from objstore.db import damage, losses, on_disk, second_copy
 from objstore.db import metadata as meta
 from objstore.db.database import Database
 from objstore.db.location import Location
@@ -41,7 +41,6 @@ from objstore.replication.databases.summaries import SummaryReader
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.wire.consistency import backfill
 from objstore.wire.consistency.times import (
     DIGEST,
@@ -199,7 +198,7 @@ class DatabaseRepairHandlers:
         def find() -> list[Location]:
             found = list(on_disk.locations_under_any_power(device_path, datadir, partition, power))
             # The markers are listed last, because a database gets its marker before it leaves.
-            marked = filter(on_disk.is_hash, DamageMarkers(databases.fs, device_path, datadir).hashes())
+            marked = damage.marked_databases(databases.fs, device_path, datadir)
             known = {*copied, *(name for name in marked if partition_at(name, power) == partition)}
             gone = known - {each.hash for each in found}
             return [*found, *(Location(device_path, datadir, str(partition), name) for name in sorted(gone))]

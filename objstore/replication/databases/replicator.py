@@ -44,7 +44,7 @@ from objstore.core.part_power import partition_at
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import DEFERRED, FAILURES, UNDELIVERED, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.rest import RestRule, all_but
-from objstore.db import losses, on_disk
+from objstore.db import damage, losses, on_disk
 from objstore.db.database import Database, Databases
 from objstore.db.location import Location
 from objstore.db.maintenance.reclaim import Cutoffs, reclaim
@@ -65,7 +65,6 @@ from objstore.replication.scrub import Scrubber
 from objstore.ring.local import has_local_device_named, local_devices
 from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
-from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_layout import is_record_due, write_layout
 from objstore.runtime.disk.sql import Connection
@@ -303,7 +302,7 @@ class DatabaseReplicator:
 
     def _healing_jobs(self, ring: Ring, device: str, path: str, scope: PassScope) -> Iterator[DatabaseHealingJob]:
         datadir, now_s = self.databases.kind.datadir, self.clock.monotonic()
-        marked = list(filter(on_disk.is_hash, DamageMarkers(self.databases.fs, path, datadir).hashes()))
+        marked = damage.marked_databases(self.databases.fs, path, datadir)
         for name in marked:
             if scope.has_partition(partition := partition_at(name, ring.part_power)):
                 location = Location(path, datadir, str(partition), name)
