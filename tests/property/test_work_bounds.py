@@ -144,6 +144,12 @@ WORST = {
     "aws-chunked: single bytes": (aws_chunks, lambda: b"1\r\na\r\n" * 8000 + b"0\r\n\r\n"),
     "form: backslashes": (form, lambda: b'--b\r\nContent-Disposition: form-data; name="' + b"\\" * 4000 + b"\r\n\r\n"),
     "archive: digits": (archive, lambda: pax(pax_record(b"comment", b"1" * 500_000))),
+    "archive: digits of a time": (archive, lambda: pax(pax_record(b"mtime", b"1" * 500_000))),
+    "archive: digits of a size": (archive, lambda: pax(pax_record(b"size", b"1" * 500_000))),
+    "archive: digits of a sparse map": (
+        archive,
+        lambda: pax(pax_record(b"GNU.sparse.map", b",".join([b"1" * 4300] * 200))),
+    ),
     "archive: overlapping records": (archive, lambda: pax(b"2 " * 200_000 + b"=")),
     "archive: no line end": (archive, lambda: pax(b"1 hdrcharset=" * 70_000)),
     "archive: slashes": (archive, lambda: pax(pax_record(b"path", b"/" * 1_000_000))),

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
-import ssl
 import threading
 import warnings
 from collections.abc import Callable, Iterator
@@ -208,26 +207,9 @@ def _content_size(data):
     return data[1] if data[1] < 128 else int.from_bytes(data[2 : 2 + (data[1] & 127)], "big")
 
 
-class _ClosedWhenReset(ssl.SSLSocket):
-    """Works around a leak in SSLContext.wrap_socket (CPython 3.11).
-
-    If the client resets the connection before the handshake, the recv() that detects this raises, and the socket is
-    left open.
-    """
-
-    def recv(self, *arguments: int) -> bytes:
-        try:
-            return super().recv(*arguments)
-        except OSError:
-            self.close()
-            raise
-
-
 @contextlib.contextmanager
 def running_directory(tls=None, *, starts_tls=False, **options) -> Iterator[FakeDirectory]:
     """Runs a directory in native threads, so that it does not depend on the hub of the code under test."""
-    if tls is not None:
-        tls.sslsocket_class = _ClosedWhenReset
     directory = FakeDirectory(**options)
     listener = socket.create_server(("127.0.0.1", 0))
     directory.host, directory.port = listener.getsockname()[:2]

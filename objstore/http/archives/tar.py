@@ -34,12 +34,10 @@ _GLOBAL_BYTES_MAX = 64 << 10
 """The limit on the size of an archive's global pax headers, which apply to every file that follows them."""
 _NAME_CHARACTERS_MAX = 8192
 """Twice the maximum path length on Linux."""
-_DIGIT_STEPS_MAX = 4096**2
 _PAX_TYPES = (tarfile.XHDTYPE, tarfile.XGLTYPE, tarfile.SOLARIS_XHDTYPE)
 _EXTENSION_TYPES = (*_PAX_TYPES, tarfile.GNUTYPE_LONGNAME, tarfile.GNUTYPE_LONGLINK)
 """The types of headers that describe the member whose header follows them."""
 _RECORD_HEAD = re.compile(rb"([0-9]{1,8}) [^=]{1,4096}=")
-_DIGITS = re.compile(rb"[0-9]{16,}")
 _BROKEN = (tarfile.TarError, EOFError, zlib.error, OSError, ValueError, OverflowError, RecursionError, ImportError)
 _TYPE, _META = "user.mime_type", "user.meta."
 
@@ -88,10 +86,6 @@ class _Source:
         self._peeked = bytearray()
         self.left: int | None = None
 
-    @property
-    def has_peeked(self) -> bool:
-        return bool(self._peeked)
-
     def peek(self, size: int) -> bytes:
         """Returns the bytes that follow those of earlier peek() calls. read() returns all of them again."""
         data = self._read_stream(size)
@@ -126,8 +120,8 @@ class _Source:
 class _Header(tarfile.TarInfo):
     """A TarInfo that has the archive check all headers of a member before tarfile parses the first of them.
 
-    fromtarfile() is the only public method that every version of tarfile calls for each member. Recent versions call
-    neither it nor frombuf() for the header that follows an extension header, so the check looks ahead.
+    fromtarfile() is the only public method that tarfile calls for each member. It calls neither that nor frombuf() for
+    the header that follows an extension header, so the check looks ahead.
     """
 
     @classmethod
@@ -141,9 +135,6 @@ def _record_count(data: bytes, size: int) -> int:
     """Returns the number of records in a pax header of `size` bytes. Raises tarfile.ReadError.
 
     data: The header's data, including its padding.
-
-    Before Python 3.11.10 and 3.12.6, tarfile takes quadratic time on overlapping records and on long runs of digits
-    (CVE-2024-6232), so both are rejected here.
     """
     count = position = 0
     while position < size and data[position : position + 1] != b"\0" and count <= _RECORDS_MAX:
@@ -154,8 +145,6 @@ def _record_count(data: bytes, size: int) -> int:
         count, position = count + 1, end
     if count <= _RECORDS_MAX and data[position:].strip(b"\0"):
         raise tarfile.ReadError("a pax header has data after its last record")
-    if sum(len(digits) ** 2 for digits in _DIGITS.findall(data)) > _DIGIT_STEPS_MAX:
-        raise tarfile.ReadError("a pax header has too many digits in a row")
     return count
 
 
@@ -179,8 +168,6 @@ class _Archive(tarfile.TarFile):
         Raises tarfile.ReadError if a header is damaged, truncated or over a limit. By itself, tarfile would silently
         treat a damaged or truncated header as the end of the archive.
         """
-        if self._source.has_peeked:
-            return  # Older versions of tarfile call again after each extension header.
         while (block := self._source.peek(tarfile.BLOCKSIZE)).strip(b"\0"):
             try:
                 header = tarfile.TarInfo.frombuf(block, self.encoding, self.errors)
