@@ -127,8 +127,8 @@ def test_the_plan_says_which_version_becomes_current(store):
     assert [each["consequence"] for each in plan] == [
         "These snapshots no longer have the key: monday.",
         "The version is no longer listed. The key's current version stays the same.",
-        f"The delete marker is no longer listed, and the older version {kept} becomes current. This reveals a deleted "
-        "object.",
+        f"The delete marker is no longer listed, and the older version {kept} becomes current unless it is lost too. "
+        "This reveals a deleted object.",
     ]
     assert problems_in(report) == []
     assert bucket.ask("GET", query="?versions").texts("Version/VersionId") == [first, kept]

@@ -104,9 +104,9 @@ def _of_data(context: CheckContext, facts: ObjectFacts, remaining: ObjectCopies 
     newest = next(filter(None, map(entry_id, islice((each for each in entries if each != name), 1))), None)
     if newest is not None and version_id and newest > version_id:
         return "The version is no longer listed. The key's current version stays the same."
-    successor = (
-        f"the older version {newest} becomes current" if newest else "the key gets 404 unless it has a null version"
-    )
+    successor = "the key gets 404 unless it has a null version"
+    if newest:
+        successor = f"the older version {newest} becomes current unless it is lost too"
     if not version_id:
         successor = f"the version {newest} is current" if newest else "the key gets 404"
     if facts.row is not None and facts.row.contents and version_id:

@@ -57,7 +57,7 @@ STEPS = {
     "events": "Check that the target is running and reachable: objstore events list --cluster {directory}",
     "sharding": "Start the nodes that are down, and finish any upgrade. The sharding then continues.",
     "replicated-bucket": "Check that the target is reachable. `objstore replicate status BUCKET` lists the failures.",
-    "pass-failed": f"See each failure: {_DAEMON_LOG} --level warning",
+    "pass-failed": f"The next complete pass ends this. See each failure: {_DAEMON_LOG} --level warning",
     "overdue": f"See what delays the pass: {_DAEMON_LOG}",
     "handoffs": "Wait for replication. If the number does not fall, check for an unresponsive node.",
     "replication": f"See why no pass finishes: {_DAEMON_LOG}",

@@ -538,7 +538,9 @@ def _empty_drive_problems(disks: Iterable[DriveSnapshot]) -> Iterator[HealthProb
     filled = {disk.rings for disk in usable if disk.partitions >= EMPTY_BESIDE}
     for disk in usable:
         if not disk.partitions and not disk.is_drained and any(rings <= disk.rings for rings in filled):
-            text = f"drive {disk.node}/{disk.device} is empty, unlike the others; replication will fill it"
+            text = (
+                f"drive {disk.node}/{disk.device} is empty, unlike the others; replication will fill it from any copies"
+            )
             yield _degraded("empty", disk.node, text)
 
 
