@@ -12,6 +12,7 @@ from tests.support.cluster import Cluster, objstore, until
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 BUCKETS = [f"box-{number}" for number in range(24)]
+DATADIRS = ("accounts", "containers", "objects")
 
 
 def drive_of(cluster, *names):
@@ -33,15 +34,15 @@ def test_a_bucket_that_is_lost_with_its_account_cannot_be_created_again(tmp_path
         drive = drive_of(cluster, "AUTH_admin")
         lost = [each for each in BUCKETS if drive_of(cluster, "AUTH_admin", each) == drive]
         kept = [each for each in BUCKETS if each not in lost]
-        records = [f"cache/*/votes-*-{datadir}" for datadir in ("accounts", "containers", "objects")]
-        until(lambda: all(len(list(root.glob(each))) == node_count for each in records), "the drives are recorded")
+        until(lambda: len(list(root.glob("cache/*/votes-*"))) == 3 * node_count, "the nodes have records of the drives")
         cluster.stop()
         shutil.rmtree(drive)
         drive.mkdir()
 
         cluster.start(*["--no-daemons"] * (first == "a client"))
         if first == "the replicators":
-            until(lambda: "unknown number of account listings and bucket" in objstore("status", root)[1], "the report")
+            until(lambda: len(list(drive.glob("damaged/*/*/*/unidentified"))) == 3, "the drive is marked")
+            assert "an unknown number of listings and objects" in objstore("status", root)[1]
         client = Client(cluster.address, Signer("admin:admin", cluster.key()))
         for method in ("HEAD", "GET", "PUT"):
             assert statuses(client, method, lost) == {503}, method
@@ -57,3 +58,34 @@ def test_a_bucket_that_is_lost_with_its_account_cannot_be_created_again(tmp_path
         assert statuses(client, "PUT", lost) == {200}
         until(lambda: objstore("status", root)[0] != 1, "no data is at risk")
         cluster.assert_no_traceback()
+
+
+def test_the_plan_names_the_writes_that_a_returning_drive_undoes(tmp_path):
+    def exchange():
+        until(lambda: all((drive / "votes" / each).exists() for each in DATADIRS), "the replicators have had a pass")
+        until(lambda: len(list(root.glob("cache/*/votes-*"))) == 3, "the node has records of the drive")
+        cluster.stop()
+        drive.rename(tmp_path / "passing")
+        spare.rename(drive)
+        (tmp_path / "passing").rename(spare)
+        cluster.start()
+        until(lambda: len(list(drive.glob("damaged/*/*/*/unidentified"))) == 3, "the drive is marked")
+
+    def write(body):
+        assert cluster.request("PUT", "/box")[0] == cluster.request("PUT", "/box/key", body)[0] == 201
+
+    def has_plan():
+        plan = objstore("check", root, "--accept-loss", "--dry-run")[1]
+        return "404 or older contents" in plan and "when it left" in plan
+
+    with closing(Cluster(tmp_path / "c", nodes=1, replicas=1)) as cluster:
+        root, drive, spare = cluster.start().directory.root, cluster.device_path("n1"), tmp_path / "spare"
+        spare.mkdir()
+        write(b"first")
+        exchange()
+        until(lambda: objstore("check", root, "--accept-loss", "--yes")[0] == 0, "the loss is accepted")
+        write(b"second")
+        exchange()
+        assert objstore("check", root, "--repair")[0] != 0
+        assert "an unknown number of listings and objects" in objstore("status", root)[1]
+        until(has_plan, "the plan names the undone writes")

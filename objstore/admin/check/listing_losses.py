@@ -73,7 +73,10 @@ def _nameless(
     if hash_hex == UNKNOWN_HASH:
         noun = "accounts" if datadir == "accounts" else "buckets"
         item, detail = f"listings of unknown {noun}", "a replaced drive had their only replicas"
-        text = f"The {noun} that this plan does not name get 404 instead of 503, and new ones can be created again."
+        text = (
+            f"The {noun} that this plan does not name get 404 instead of 503, and new ones can be created again. If "
+            f"an earlier drive has returned, its {noun} keep the rows and the settings that they had when it left."
+        )
     subject, labels = CheckSubject(item=item), [each.drive.label for each in markers]
     if doubt := context.drives.doubt_about(ring_of_datadir(datadir), hash_hex):
         return CheckFinding(FindingKind.UNREACHABLE, subject, f"{detail}; {doubt}", labels, has_marker=True)

@@ -2,7 +2,7 @@
 
 Such a drive stays stale, and reads are compared with the listings (replication/losses/). This step makes the same
 comparison for every row, creates a marker for each lost write, and then ends the drive's general marker. If a listing
-has lost rows too, the comparison is incomplete, and an operator must accept that.
+has lost rows too, or a drive with listings was replaced, the comparison is incomplete. An operator must accept that.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from objstore.admin.check.findings import AcceptableLoss, CheckFinding, FindingK
 from objstore.admin.check.listings import PAGE_ROWS, ListingState
 from objstore.admin.check.lost_writes import last_post, prepared_count
 from objstore.admin.check.markers import (
+    OF_OBJECTS,
     DriveMarkers,
     create_markers,
     end_markers,
@@ -35,6 +36,7 @@ from objstore.storage.resolve import DATA, data_name, meta_name, tombstone_name
 from objstore.wire.check import CheckOperation, RowTimes
 
 _SUBJECT = CheckSubject(item="writes that a drive cannot identify")
+_LACKS_ROWS = f"SELECT 1 FROM damaged_listings UNION ALL SELECT 1 FROM markers WHERE hash = ? AND NOT ({OF_OBJECTS})"
 
 
 def identify_losses(context: CheckContext) -> Iterator[StepProgress]:
@@ -47,7 +49,7 @@ def identify_losses(context: CheckContext) -> Iterator[StepProgress]:
         if not (partitions := _unvouched(context, policy, markers)):
             continue
         context.state.unidentified += [(policy.ring_name, each.drive.label) for each in markers]
-        is_complete = spool.value("SELECT 1 FROM damaged_listings") is None
+        is_complete = spool.value(_LACKS_ROWS, UNKNOWN_HASH) is None
         for (path,) in list(spool.rows("SELECT DISTINCT path FROM replicas WHERE path LIKE '%/%'")):
             if (listing := context.scanned(path)).is_listed and has_objects(listing.root):
                 for rows in _agreed_rows(context, listing):

@@ -36,7 +36,8 @@ def damage_problems(facts: ClusterSnapshot, losses: Mapping[str, int]) -> Iterat
         unknown = {_noun_of(datadir) for datadir, hash_hex in disk.damaged if hash_hex == UNKNOWN_HASH}
         amounts = [_counted(count, noun) for noun, count in sorted(counts.items()) if noun not in unknown]
         if unknown:
-            amounts.append("an unknown number of " + " and ".join(f"{noun}s" for noun in sorted(unknown)))
+            kinds = {"objects" if noun == "object" else "listings" for noun in unknown}
+            amounts.append(f"an unknown number of {' and '.join(sorted(kinds))}")
         text = f"drive {disk.node}/{disk.device} has damaged or lost its copy of {' and '.join(amounts)}"
         yield HealthProblem(severity, "damaged", disk.node, text + "; no spare copy is left" * is_at_risk)
     for node, count in facts.others.damaged.items():

@@ -57,7 +57,7 @@ def test_writes_that_a_drive_cannot_identify_are_not_counted_as_one_object(clust
     assert problems(cluster)[0].text == "drive n2/d1 has damaged or lost its copy of an unknown number of objects"
     mark(cluster, "n2", "accounts")
     DamageMarkers(Fs(), str(cluster.nodes / "n2" / "d1"), "containers").add(UNKNOWN_HASH, [UNIDENTIFIED])
-    assert problems(cluster)[0].text.endswith("1 account listing and an unknown number of bucket listings and objects")
+    assert problems(cluster)[0].text.endswith("1 account listing and an unknown number of listings and objects")
 
 
 def test_the_advice_to_clear_the_quarantine_waits_for_the_repair(cluster):
