@@ -56,7 +56,7 @@ def merge_remote_state(connection: Connection, datadir: str, remote: DatabaseSta
             container.restart_sync(connection, known, merged)
             container.follow_move(connection, known, merged)
     if datadir == CONTAINERS:
-        _resolve_policy(connection, remote, now)
+        _resolve_policy(connection, before, remote, now)
     if before.hash == remote.hash:
         raise_sync_points(connection, [(remote.id, remote.max_row)])
 
@@ -310,7 +310,8 @@ def _merge_timestamps(connection: Connection, datadir: str, remote: DatabaseStat
         )
 
 
-def _resolve_policy(connection: Connection, remote: DatabaseState, now: str) -> None:
+def _resolve_policy(connection: Connection, before: container.ContainerStat, remote: DatabaseState, now: str) -> None:
+    """before: The local state without the remote timestamps, with which it would pass for the remote's recreation."""
     if remote.policy_index is None or remote.status_changed_at is None:
         return
     info = container.read_info(connection)
@@ -318,10 +319,10 @@ def _resolve_policy(connection: Connection, remote: DatabaseState, now: str) -> 
         return
     ours = PolicyClaim(
         info.storage_policy_index,
-        info.put_timestamp,
-        info.delete_timestamp,
-        info.status_changed_at,
-        info.object_count,
+        before.put_timestamp,
+        before.delete_timestamp,
+        before.status_changed_at,
+        before.object_count,
     )
     theirs = PolicyClaim(
         remote.policy_index,
@@ -331,4 +332,4 @@ def _resolve_policy(connection: Connection, remote: DatabaseState, now: str) -> 
         remote.object_count or 0,
     )
     if winner(ours, theirs) is theirs:
-        container.set_policy(connection, info, remote.policy_index, now)
+        container.set_policy(connection, info, remote.policy_index, max(now, remote.status_changed_at))

@@ -35,9 +35,12 @@ def winner(ours: PolicyClaim, theirs: PolicyClaim) -> PolicyClaim:
         return theirs if ours.is_deleted else ours
     if ours.is_deleted:
         return max(ours, theirs, key=lambda claim: claim.status_changed_at)
+    earlier, later = sorted((ours, theirs), key=lambda claim: claim.status_changed_at)
+    if earlier.status_changed_at < max(ours.delete_timestamp, theirs.delete_timestamp) < later.status_changed_at:
+        return later  # The earlier claim is that of a container which has since been deleted.
     if ours.is_recreated != theirs.is_recreated:
         recreated, other = (ours, theirs) if ours.is_recreated else (theirs, ours)
         # A re-creation does not count if the other replica has a later deletion.
         if recreated.put_timestamp > other.delete_timestamp:
             return recreated
-    return min(ours, theirs, key=lambda claim: claim.status_changed_at)
+    return earlier

@@ -13,6 +13,7 @@ from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.sync_points import sync_points
 from objstore.runtime import green
 from tests.support.backends import SECRETS, account_server, container_server
+from tests.support.clock import SimClock
 from tests.support.databases import container_databases
 from tests.support.wire import exchanges
 from tests.support.wsgi import call
@@ -290,8 +291,9 @@ def claim(index, put=1, delete=0, changed=1, count=0):
         (claim(0, put=5, delete=3, changed=5), claim(1, put=1, changed=1), 0),
         (claim(0, changed=1), claim(1, changed=2), 0),
         (claim(0, put=5, delete=3, changed=5), claim(1, put=6, delete=4, changed=4), 1),
+        (claim(0, put=3, delete=2, changed=3), claim(1, put=6, delete=5, changed=6), 1),
     ],
-    ids=["live beats deleted", "later deletion", "recreated beats older", "earlier change", "both recreated"],
+    ids=["live beats deleted", "later deletion", "recreated beats older", "earlier change", "both recreated", "twice"],
 )
 def test_policy_winner_is_the_same_from_both_sides(one, two, expected):
     assert winner(one, two).policy_index == winner(two, one).policy_index == expected
@@ -316,3 +318,27 @@ def test_an_offer_returns_the_rows_that_are_not_in_a_range_of_row_ids(app):
 @pytest.mark.parametrize("arguments", [([7], 0, 1), ([[[]]], 0, 1), ({}, 0, 1), ([], "a", 1), ([], 0, 1 << 70), ([],)])
 def test_a_malformed_offer_is_refused(app, arguments):
     assert rpc(app, "offer_items", *arguments).status == 400
+
+
+@pytest.mark.parametrize("earlier_deletion", ["0", T(5)], ids=["created once", "recreated before"])
+def test_the_state_from_before_a_deletion_does_not_bring_its_policy_back(app, earlier_deletion):
+    """A replicator has read the state before the container was deleted and created again, or its node was down."""
+    assert call(app, "DELETE", PATH, {"x-timestamp": T(20)}).status == 204
+    assert call(app, "PUT", PATH, {"x-timestamp": T(30), "x-backend-storage-policy-index": "2"}).status == 201
+    reply = rpc(app, "sync", -1, "0" * 32, "r-sdx", T(1), T(10), earlier_deletion, "{}", T(10), 0, 0)
+    assert json.loads(reply.body)["storage_policy_index"] == 2
+
+
+@pytest.mark.parametrize("missed", ["both", "both, but got a POST", "the creation"])
+@pytest.mark.parametrize("now", [15, 25, 50])
+def test_a_replica_that_has_missed_a_recreation_adopts_its_policy_whatever_its_clock_says(tmp_path, missed, now):
+    app = container_server(tmp_path, clock=SimClock(float(T(now))))
+    assert call(app, "PUT", PATH, {"x-timestamp": T(10)}).status == 201
+    if missed == "the creation":
+        assert call(app, "DELETE", PATH, {"x-timestamp": T(20)}).status == 204
+    elif missed != "both":
+        assert call(app, "POST", PATH, {"x-timestamp": T(40), "x-container-meta-of": "c"}).status == 204
+    reply = rpc(app, "sync", -1, "0" * 32, "r-sdx", T(10), T(30), T(20), "{}", T(30), 0, 2)
+    assert json.loads(reply.body)["storage_policy_index"] == 2
+    reply = rpc(app, "sync", -1, "0" * 32, "r-sdy", T(10), T(10), "0", "{}", T(10), 0, 0)
+    assert json.loads(reply.body)["storage_policy_index"] == 2
