@@ -222,11 +222,12 @@ class SyncStateStore:
 
         That includes a drive which returns after it has been replaced.
         """
+        found = self._identity(drive)  # It is read before the record, because a write() changes it last.
         if (recorded := self._recorded(drive)) is None:
             return False
         if os.path.lexists(self._path(drive)):
             # Both recorded markers must differ, so that damage to one of them does not report a loss.
-            found, marks = self._identity(drive), {each[:_INHERITED_DIGITS] for each in recorded[::2]}
+            marks = {each[:_INHERITED_DIGITS] for each in recorded[::2]}
             return bool(found) and len(recorded) == 4 and found[0][:_INHERITED_DIGITS] not in marks
         return os.access(f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}", os.F_OK) or not self._predates_record(drive)
 

@@ -266,3 +266,17 @@ def test_a_drive_stays_in_sync_after_several_interrupted_writes(drive):
         with pytest.raises(OSError):
             drive.votes().write(Failing(), "d1", SyncState(frozenset("5"), 8))
     assert drive.has() == [0, 3]
+
+
+def test_a_drive_is_no_replacement_while_its_damaged_state_is_written_again(drive, monkeypatch):
+    drive.mark("0", "3")
+    damaged(drive)
+    votes, read = drive.votes(), SyncStateStore._recorded
+
+    def read_before_a_write(name):
+        recorded = read(votes, name)
+        drive.mark()
+        return recorded
+
+    monkeypatch.setattr(votes, "_recorded", read_before_a_write)
+    assert not votes.is_replacement("d1")
