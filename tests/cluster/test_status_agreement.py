@@ -216,7 +216,7 @@ def test_the_writes_to_a_temporary_drive_are_a_loss_when_the_original_returns(tm
         (tmp_path / "original").rename(drive)
         cluster.start()
         assert statuses("second-") == {200, 503}
-        until(lambda: "an unknown number of objects" in status(cluster)[1], "the loss is reported")
+        until(lambda: "unknown number of listings and objects" in status(cluster)[1], "the loss is reported")
         assert (statuses("first-"), statuses("second-")) == ({200}, {200, 503})
 
 
