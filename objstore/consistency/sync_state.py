@@ -14,11 +14,11 @@ replicas have backfilled it (replication/backfill.py). Its servers report this i
     <recon_cache_path>/votes-<drive>-<datadir>
                                    <marker> <inode> <marker> <inode>            the last two <drive>/votes/<datadir>
 
-A marker is random, but takes its first half from the file that it replaces. The record in recon_cache_path is kept off
-the drive, so it identifies the drive: if the drive lacks the recorded file, it was emptied, and if it has a different
-file, it was restored from a copy. If the first half of the marker differs too, it is another drive. Without a record,
-the drive's own file is trusted. A drive with none of these files is untracked and counts as in sync. Other releases and
-Swift ignore these files.
+A marker is random, but takes its first half from the file that it replaces, or else from votes/new. The record in
+recon_cache_path is kept off the drive, so it identifies the drive: if the drive lacks the recorded file, it was
+emptied, and if it has a different file, it was restored from a copy. If the first half of the marker differs too, it is
+another drive. Without a record, the drive's own file is trusted. A drive with none of these files is untracked and
+counts as in sync. Other releases and Swift ignore these files.
 
 An engine that has lost data replaces the drive's file with an empty one, under a lock on the directory.
 """
@@ -184,7 +184,7 @@ class SyncStateStore:
 
     def _write(self, fs: Fs, drive: str, ballot: SyncState) -> SyncState:
         previous = self._identity(drive)
-        inherited = previous[0][:_INHERITED_DIGITS] if previous else ""
+        inherited = previous[0][:_INHERITED_DIGITS] if previous else self._origin(drive)
         mark = inherited + secrets.token_hex(_MARK_BYTES)[len(inherited) :]
         ballot = replace(ballot, mark=mark, written_s=self._clock.now().seconds)
         head = f"{ballot.mark} {ballot.count} {ballot.written_s:.0f}"
@@ -225,11 +225,21 @@ class SyncStateStore:
         found = self._identity(drive)  # It is read before the record, because a write() changes it last.
         if (recorded := self._recorded(drive)) is None:
             return False
+        # Both recorded markers must differ, so that damage to one of them does not report a loss.
+        marks = {each[:_INHERITED_DIGITS] for each in recorded[::2]}
         if os.path.lexists(self._path(drive)):
-            # Both recorded markers must differ, so that damage to one of them does not report a loss.
-            marks = {each[:_INHERITED_DIGITS] for each in recorded[::2]}
             return bool(found) and len(recorded) == 4 and found[0][:_INHERITED_DIGITS] not in marks
-        return os.access(f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}", os.F_OK) or not self._predates_record(drive)
+        if origin := self._origin(drive):
+            return origin not in marks
+        return not self._predates_record(drive)
+
+    def _origin(self, drive: str) -> str:
+        """Returns the first half of a marker that identifies the drive's file votes/new, or "" if there is none."""
+        try:
+            found = os.stat(f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}")
+        except FileNotFoundError, NotADirectoryError:
+            return ""
+        return f"{zlib.crc32(f'{found.st_ino} {found.st_mtime_ns}'.encode()):08x}"
 
     def _predates_record(self, drive: str) -> bool:
         """Returns whether the drive was labelled before the record was written, and so has lost only its sync state."""

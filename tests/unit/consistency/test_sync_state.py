@@ -210,6 +210,19 @@ def test_a_replacement_is_told_from_a_drive_that_lost_its_state(drive, labelled_
     assert not drive.votes().is_replacement("d1")
 
 
+@pytest.mark.parametrize("write_count", [1, 3])
+def test_an_added_drive_that_loses_its_state_is_no_replacement(drive, write_count):
+    mark_stale(Fs(), drive.path)
+    os.utime(drive.path / "votes" / "new", (0, 0))
+    for _ in range(2):
+        for _ in range(write_count):
+            drive.mark("3")
+        (drive.path / "votes" / "objects").unlink()
+        assert drive.has() == [] and not drive.votes().is_replacement("d1")
+    mark_stale(Fs(), drive.path)
+    assert drive.votes().is_replacement("d1")
+
+
 def test_a_drive_that_returns_after_its_absence_was_recorded_is_still_in_sync(drive):
     distrust(Fs(), drive.memory, "d1", ["objects", "containers"])
     assert drive.has() == [0, 3] and drive.has(drive.votes("containers")) == []
