@@ -101,6 +101,12 @@ def test_readiness_fails_until_the_initial_buckets_exist(store, tmp_path):
     assert store.request("HEAD", "/photos")[0] == 204
 
 
+def test_a_quiet_start_reports_the_buckets_that_it_could_not_create(store, tmp_path):
+    store.device_path("n1").rename(tmp_path / "unplugged")
+    store.start_unready("--quiet", "--buckets", "photos")
+    until(lambda: "will be created as soon as" in store.output_file.read_text(), "the start has ended", 180)
+
+
 def test_initial_buckets_claim_their_names_and_report_their_access(store):
     def levels():
         shown = (objstore("bucket", "show", name, "--json", "--cluster", store.directory.root) for name in names)

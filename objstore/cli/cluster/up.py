@@ -182,6 +182,9 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
             with contextlib.suppress(OSError):
                 terminal.print_report()
         if arguments.quiet or terminal.report is not None:
+            if arguments.buckets and directory.buckets_pending.exists():
+                with contextlib.suppress(OSError):
+                    terminal.report_problem("the buckets will be created as soon as enough servers respond")
             return
         for line in banner(
             directory,
