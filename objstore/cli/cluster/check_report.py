@@ -15,7 +15,7 @@ _FINDINGS_SHOWN = 10
 """The number for each kind, unless it means damage."""
 _BUCKETS_SHOWN = 10
 _HEADINGS = {
-    FindingSeverity.DAMAGED: "Cannot be read or listed:",
+    FindingSeverity.DAMAGED: "Found unreadable or missing:",
     FindingSeverity.DEGRADED: "Readable, but in need of repair:",
     FindingSeverity.UNUSED: "Unused:",
 }
