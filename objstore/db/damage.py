@@ -72,6 +72,10 @@ def mark_unidentified(fs: Fs, device_path: str, datadir: str) -> None:
     DamageMarkers(fs, device_path, datadir).add(UNKNOWN_HASH, [UNIDENTIFIED])
 
 
+def has_unidentified(fs: Fs, device_path: str, datadir: str) -> bool:
+    return UNIDENTIFIED in DamageMarkers(fs, device_path, datadir).of(UNKNOWN_HASH)
+
+
 def marker_times(fs: Fs, location: Location) -> MarkerTimes:
     """Returns the value that a repair reads before it begins, and later passes to end_markers()."""
     found, markers = {}, _markers(fs, location)

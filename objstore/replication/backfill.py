@@ -33,6 +33,7 @@ from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import ReplicaLocation, Ring
+from objstore.ring.moves import leaving_partitions
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
@@ -119,11 +120,11 @@ class Backfill:
         assigned = self._assigned.get(own)
         if assigned is None:
             assigned = self._assigned[own] = frozenset(map(str, partitions_of(ring.rows, own)))
-            self._leaving[own] = frozenset(str(each) for each, move in ring.moves.items() if move.source == own)
+            self._leaving[own] = frozenset(map(str, leaving_partitions(ring, own)))
             self._arriving[own] = frozenset(str(each) for each, move in ring.moves.items() if move.destination == own)
         kept = assigned | self._leaving[own] if self._leaving[own] else assigned
         version, known = self._sync_states.version(drive), self._sync_states.ballot(drive)
-        is_alone = (len(ring.members(int(each))) == 1 for each in assigned)
+        is_alone = (_has_only_replica(ring, int(each), own) for each in kept)
         if self._mark_loss is not None and self._sync_states.is_replacement(drive) and any(is_alone):
             self._mark_loss(drive)
         # A drive without a sync state continues to count as in sync, except for the partitions that are moving to it.
@@ -204,6 +205,12 @@ class Backfill:
                 break
             found |= more
         return found
+
+
+def _has_only_replica(ring: Ring, partition: int, own: int) -> bool:
+    """Returns whether no other member has all writes of a partition. The destination of a move does not have them."""
+    move = ring.moves.get(partition)
+    return len(ring.primaries(partition)) == 1 and (move is None or move.source == own)
 
 
 def _batches(partitions: Sequence[int]) -> Iterator[list[int]]:

@@ -50,6 +50,11 @@ def moves_between(before: Ring, after: Ring, unfinished: Mapping[int, Move]) -> 
     return found
 
 
+def leaving_partitions(ring: Ring, device_id: int) -> list[int]:
+    """Returns the partitions that are moving away from a drive, which is still one of their members."""
+    return [partition for partition, move in ring.moves.items() if move.source == device_id]
+
+
 def moves_fields(moves: Mapping[int, Move]) -> dict[str, object]:
     """Returns the header fields that list these moves. A ring without moves has none."""
     grouped: dict[Move, list[int]] = {}

@@ -31,6 +31,7 @@ from objstore.admin.check.subjects import CheckSubject
 from objstore.consistency.quorum import majority, vouching_count
 from objstore.core.policy import Policy
 from objstore.core.timestamp import Timestamp
+from objstore.ring.moves import leaving_partitions
 from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 from objstore.storage.resolve import DATA, data_name, meta_name, tombstone_name
 from objstore.wire.check import CheckOperation, RowTimes
@@ -78,8 +79,13 @@ def unidentified_finding(context: CheckContext, markers: Mapping[int, Sequence[D
 
 
 def _unvouched(context: CheckContext, policy: Policy, markers: Sequence[DriveMarkers]) -> set[int]:
-    """Returns the stale partitions of these drives whose in-sync members do not have every acknowledged write."""
-    stale, ring = context.drives.stale_partitions(policy.ring_name), context.drives.ring(policy.ring_name)
+    """Returns the stale partitions of these drives whose in-sync members do not have every acknowledged write.
+
+    Those that are moving away from these drives count as stale, because a source is never backfilled.
+    """
+    stale, ring = dict(context.drives.stale_partitions(policy.ring_name)), context.drives.ring(policy.ring_name)
+    for drive in {each.drive for each in markers}.intersection(stale):
+        stale[drive] = stale[drive].union(leaving_partitions(ring, drive.id))
     counts = Counter(each for own in stale.values() for each in own)
 
     def is_vouched(partition: int) -> bool:

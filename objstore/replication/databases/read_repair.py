@@ -162,6 +162,11 @@ class DatabaseRepairHandlers:
             return unless_stalled(partial(self._refill, device_path, partitions[0], hash_hex, target), check)
         databases = self.node.databases
         copied = databases.threads.run(device_path, _copies_by_partition, device_path, databases.kind.datadir, power)
+        if ring is not None and databases.threads.run(
+            device_path, damage.has_unidentified, databases.fs, device_path, databases.kind.datadir
+        ):
+            # The destination of a move would deny the lost databases, so the move waits until their loss is accepted.
+            partitions = [each for each in partitions if each not in ring.moves]
         for partition in partitions:
             node = self.node.ring.established_primary(partition, target, power)
             if node is not None and unless_stalled(

@@ -8,7 +8,8 @@
     a tombstone has passed the reclaim age            The marker ends if no member has an object that it deletes.
     the object is still in place, but unreadable      It is quarantined if the other members can replace it. Otherwise
                                                       it stays, because the error may pass.
-    the drive is in sync again                        The marker of its unidentified losses ends.
+    the drive is in sync again                        The marker of its unidentified losses ends. The partitions that
+                                                      are leaving it count too.
 
 Every other marker stays until the operator accepts the loss.
 """
@@ -30,6 +31,7 @@ from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.losses.local import LocalLosses
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import ReplicaLocation, Ring
+from objstore.ring.moves import leaving_partitions
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH
 from objstore.runtime.disk.device_threads import DeviceThreads
@@ -92,8 +94,8 @@ class MarkerSweep:
             return
         with self.sync_states.locked(self.fs, local.device):
             state = self.sync_states.ballot(local.device)
-            assigned = () if own is None else partitions_of(ring.rows, own)
-            if state is None or state.under(ring.partition_count).issuperset(map(str, assigned)):
+            kept = () if own is None else (*partitions_of(ring.rows, own), *leaving_partitions(ring, own))
+            if state is None or state.under(ring.partition_count).issuperset(map(str, kept)):
                 local.markers.remove(UNKNOWN_HASH, [UNIDENTIFIED])
 
     def _remaining(self, local: LocalLosses, hash_hex: str) -> list[str]:

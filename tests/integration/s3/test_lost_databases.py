@@ -11,21 +11,23 @@ import pytest
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import mark_stale
 from objstore.core.timestamp import Timestamp
-from objstore.db import losses, second_copy
+from objstore.db import damage, losses, second_copy
 from objstore.db.damage import Loss
 from objstore.db.merge import ObjectRow
 from objstore.middleware.limits.account_quotas import AccountQuotas
 from objstore.proxy.filter_services import bucket_names
 from objstore.replication.databases import healing
+from objstore.ring.reload import ReloadingRing
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency import backfill
 from tests.integration.s3.test_snapshots import Bucket
 from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas, run_pass
 from tests.support.iam import OWNER, Iam, allow, deny, policy
+from tests.support.new_drive import move_to_new_drive
 from tests.support.sharder import ShardWorld
 from tests.support.storage_nodes import StorageNodes, eventually
-from tests.support.store_check import check_store
+from tests.support.store_check import accept_all_losses, check_store
 
 A, B, C = ALL = range(3)
 ACCOUNT = ("AUTH_main",)
@@ -498,3 +500,23 @@ def test_earlier_formats_get_no_copies_and_lowering_removes_them(make):
     assert world.copy().exists()
     assert second_copy.remove_all(Fs(), drive) == 2  # The other one belongs to the table of names.
     assert not Path(drive, second_copy.DIRECTORY).exists()
+
+
+def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, monkeypatch):
+    world = make(1, replicas=1)
+    source, peers = world.node(A), world.replicas["container"].replicator(0).sender.peers
+    damage.mark_unidentified(Fs(), world.database().location.device_path, "containers")
+    ring = move_to_new_drive(world.nodes, "container")
+    monkeypatch.setattr(ReloadingRing, "file_age_s", lambda ring: 3600.0)
+    world.nodes.stop(0)
+    world.nodes.start(0)
+    moving = sorted(ring.moves)
+
+    def confirmed():
+        headers = backfill.headers_of(ring.moves[0].destination, ring.part_power)
+        reply = peers.catch_up(source, moving[0], headers, backfill.encode(moving))
+        return sorted(backfill.confirmed(moving, reply.headers, reply.body))
+
+    assert confirmed() == []
+    accept_all_losses(world.nodes.directory)
+    assert confirmed() == moving

@@ -18,6 +18,7 @@ from objstore.proxy.register import SealedRegisters
 from objstore.replication import backfill
 from objstore.replication.losses import sweep
 from objstore.ring.formats.ring_file import load
+from objstore.ring.reload import ReloadingRing
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
@@ -28,10 +29,12 @@ from tests.integration.s3.test_snapshots import Bucket
 from tests.support.bit_rot import flip_bit
 from tests.support.both_apis import Site
 from tests.support.drive_objects import DriveObjects
+from tests.support.new_drive import move_to_new_drive
 from tests.support.object_lock import versioning
 from tests.support.reconstruction import CodedDrives, daemon_context
 from tests.support.replication import run_pass
 from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.store_check import check_store
 
 LAYOUTS = {
     "single": {"nodes": 1, "replicas": 1},
@@ -323,6 +326,22 @@ def test_conditions_and_registers_work_while_reads_are_compared_with_the_listing
     conditions = {"if-none-match": "*"}, {"if-match": '"other"'}, {"range": "bytes=99999999-"}
     assert [store.bucket("GET", "/b", **each).status for each in conditions] == [304, 412, 416]
     assert [registers.read("main", known) for known in ("", etag, None)] == [(b"value", etag), None, (b"value", etag)]
+
+
+def test_a_move_waits_until_the_check_has_identified_the_lost_writes_of_its_source(world, monkeypatch):
+    store = world("single")
+    store.truncate([0])
+    store.repair()
+    move_to_new_drive(store.nodes)
+    monkeypatch.setattr(ReloadingRing, "file_age_s", lambda ring: 3600.0)
+    store.nodes.stop(0)
+    store.nodes.start(0)
+    store.replicators, store.bucket.site = [store._replicator(0)], Site(store.nodes.proxy())
+    assert store.repair(3)[STALE_PARTITIONS]
+    assert (store.markers(0).of(UNKNOWN_HASH), store.get()) == ([UNIDENTIFIED], DAMAGED)
+    check_store(store.nodes.directory)
+    assert not store.repair(3)[STALE_PARTITIONS]
+    assert (store.markers(0).of(UNKNOWN_HASH), store.get()) == ([], DAMAGED)
 
 
 def test_the_listing_shows_a_lost_deletion(world):
