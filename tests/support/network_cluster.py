@@ -183,8 +183,11 @@ class NetworkCluster:
 
 
 def with_clock(ahead_s: int) -> list[str]:
-    """Returns a command prefix that offsets the clock. The faketime program would remain as an intermediate process."""
+    """Returns a command prefix that offsets the clock. The faketime program would remain as an intermediate process.
+
+    The times of files stay real. With some builds of Python, the library would offset them too, and no file would age.
+    """
     programs({"faketime": "faketime"})
     (library,) = Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
-    faked = f"LD_PRELOAD={library}", f"FAKETIME={ahead_s:+}s", "FAKETIME_DONT_FAKE_MONOTONIC=1"
+    faked = f"LD_PRELOAD={library}", f"FAKETIME={ahead_s:+}s", "FAKETIME_DONT_FAKE_MONOTONIC=1", "NO_FAKE_STAT=1"
     return ["env", *faked, f"PYTHONPATH={Path(__file__).with_name('wrong_clock')}"]
