@@ -81,7 +81,11 @@ class HardDisk:
         run(["mount", "-o", "noatime", self._device, str(self.path)])
 
     def _unmount(self) -> None:
-        run(["umount", str(self.path)])
+        """Processes that have been killed may still be exiting. A failure must not pass for a missing tool."""
+        deadline_s = time.monotonic() + _RELEASE_S
+        while (done := subprocess.run(["umount", self.path], capture_output=True, text=True)).returncode:
+            assert time.monotonic() < deadline_s, done.stderr
+            time.sleep(0.05)
 
     def _stop_simulator(self) -> None:
         """The kernel releases the file some time after the loop device has been detached.
