@@ -16,6 +16,7 @@ from objstore.admin.check.spool import CheckSpool, CheckState, Suspect, SuspectK
 from objstore.admin.check.verification import EXAMINERS
 from objstore.config.cluster import Cluster
 from objstore.core.errors import DomainError
+from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 
 
 class AcceptanceRefused(DomainError):
@@ -62,8 +63,9 @@ def accept_losses(
         if state.drives != sorted({drive.label for drive in context.drives.all()}):
             raise AcceptanceRefused("the drives have changed since the check began")
         # An object that needs a lost one has a finding of its own only after that one has been given up.
-        query = "SELECT kind, key, path, reads, identity FROM losses ORDER BY is_dependent, ROWID"
-        for kind, key, path, reads, identity in spool.rows(query):
+        # The markers of whole drives end last, or a bucket would get 404 until it has been created again.
+        query = "SELECT kind, key, path, reads, identity FROM losses ORDER BY key = ?, is_dependent, ROWID"
+        for kind, key, path, reads, identity in spool.rows(query, UNKNOWN_HASH):
             findings = EXAMINERS[SuspectKind(kind)](context, [Suspect(key, path, reads, "[]")])[key]
             loss = next((each.loss for each in findings if each.loss and each.loss.identity == identity), None)
             _require_all_drives(state)
