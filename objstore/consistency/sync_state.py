@@ -30,7 +30,7 @@ import os
 import secrets
 import zlib
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -317,6 +317,17 @@ def distrust(fs: Fs, memory: Path, drive: str, datadirs: Iterable[str]) -> None:
     for datadir in datadirs:
         if not os.path.exists(path := f"{memory}/{DIRECTORY}-{drive}-{datadir}"):
             fs.replace_file(path, b"")
+
+
+def forget(fs: Fs, memory: Path, drive: str, datadirs: Iterable[str]) -> None:
+    """Removes the records of a drive that has left the rings, so that the next one of its name is no replacement.
+
+    That drive must be marked as stale first. Raises OSError.
+    """
+    for datadir in datadirs:
+        fs.unlink(f"{memory}/{DIRECTORY}-{drive}-{datadir}")
+    with suppress(FileNotFoundError):
+        fs.sync_directory(str(memory))
 
 
 def share_records(fs: Fs, old: tuple[Path, str], new: tuple[Path, str], datadirs: Iterable[str]) -> None:

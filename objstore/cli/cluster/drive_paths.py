@@ -29,11 +29,15 @@ def with_linked_names(rings: RingAdmin, request: ChangeRequest) -> Iterator[Chan
         return
     devices = directory.nodes / rings.node(request.node).name
     names = {data: link.name for link, data in links.items() if link.parent == devices}
+    given = request.drive if request.action == "add" else request.by
     request = replace(request, drive=_known(request.drive, devices, names), by=_known(request.by, devices, names))
     if request.action != "add" and "/" in request.drive:
         raise CommandError(f"{request.drive}: is not a drive of {devices.name}; see: objstore status", code=FAILED)
     new = request.drive if request.action == "add" else request.by
     if "/" not in new:
+        is_removed = devices / new in links and new not in _in_rings(directory)
+        if is_removed and "/" in given and linked_drives.data_directory(Path(given)) in names:
+            linked_drives.create(links[devices / new], Fs())  # It has kept its link, but may have been emptied.
         yield request
         return
     data = linked_drives.data_directory(Path(new))

@@ -121,6 +121,7 @@ class LocalDrives:
             )
         remove_labels(Fs(), path)
         mark_stale(Fs(), path)
+        linked_drives.record_addition(self.directory, self.node, drive, Fs())
 
     def path(self, drive: str) -> Path:
         """Returns the path of a drive. The name may come from another node, so an unsafe one raises DriveError."""

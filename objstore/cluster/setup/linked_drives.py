@@ -21,7 +21,7 @@ from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
-from objstore.consistency.sync_state import distrust, mark_stale
+from objstore.consistency.sync_state import distrust, forget, mark_stale
 from objstore.core.hashing import HashSecrets
 from objstore.runtime.disk.devices import LINKED_DATA, is_safe_name
 from objstore.runtime.disk.fs import Fs
@@ -120,9 +120,23 @@ def record_absence(directory: ClusterDirectory, node: str, drive: str, fs: Fs) -
 
     It has none before the first pass of its replicators, or after the loss of its cache. Raises ConfigError or OSError.
     """
-    policies = load_cluster(directory.etc).policies
-    datadirs = ["accounts", "containers", *(policy.directory("objects") for policy in policies)]
-    distrust(fs, recon_directories(directory).get(node, directory.cache(node)), drive, datadirs)
+    distrust(fs, _records(directory, node), drive, _datadirs(directory))
+
+
+def record_addition(directory: ClusterDirectory, node: str, drive: str, fs: Fs) -> None:
+    """Keeps a node from taking a stale, added drive for the replacement of an earlier one of its name.
+
+    Raises ConfigError or OSError.
+    """
+    forget(fs, _records(directory, node), drive, _datadirs(directory))
+
+
+def _records(directory: ClusterDirectory, node: str) -> Path:
+    return recon_directories(directory).get(node, directory.cache(node))
+
+
+def _datadirs(directory: ClusterDirectory) -> list[str]:
+    return ["accounts", "containers", *(each.directory("objects") for each in load_cluster(directory.etc).policies)]
 
 
 def create_stale(data: Path, fs: Fs) -> None:
