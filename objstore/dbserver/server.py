@@ -32,6 +32,7 @@ from objstore.http.wsgi.dispatch import BackendApp, Handler
 from objstore.http.wsgi.drive_probe import DriveProbeHandler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
+from objstore.ring.moves import only_holder
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Reserve
@@ -173,7 +174,7 @@ class DatabaseServer:
             is_in_sync, request.environ[FIRST_LOOK] = database.read_in_thread(
                 lambda: (self.votes.covers(path.device, hash_hex), losses.look(database))
             )
-            if not is_in_sync and self._has_one_replica(digest):
+            if not is_in_sync and self._has_only_replica(path.device, digest):
                 # The replicator marks a replaced drive too, but clients can arrive before its first pass.
                 if database.read_in_thread(self.votes.is_replacement, path.device):
                     losses.mark_unidentified(database)
@@ -186,9 +187,10 @@ class DatabaseServer:
 
         return respond
 
-    def _has_one_replica(self, digest: bytes) -> bool:
+    def _has_only_replica(self, device: str, digest: bytes) -> bool:
         ring = self.ring.find()
-        return ring is not None and len(ring.members(ring.partition(digest))) == 1
+        holder = None if ring is None else only_holder(ring, ring.partition(digest))
+        return holder is not None and holder.name == device
 
     def _primaries(self, digest: bytes) -> dict[str, str]:
         named, required = self.ring.named_primaries(digest)

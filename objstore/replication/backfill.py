@@ -33,7 +33,7 @@ from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import ReplicaLocation, Ring
-from objstore.ring.moves import leaving_partitions
+from objstore.ring.moves import leaving_partitions, only_holder
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
@@ -124,7 +124,7 @@ class Backfill:
             self._arriving[own] = frozenset(str(each) for each, move in ring.moves.items() if move.destination == own)
         kept = assigned | self._leaving[own] if self._leaving[own] else assigned
         version, known = self._sync_states.version(drive), self._sync_states.ballot(drive)
-        is_alone = (_has_only_replica(ring, int(each), own) for each in kept)
+        is_alone = ((holder := only_holder(ring, int(each))) is not None and holder.id == own for each in kept)
         if self._mark_loss is not None and self._sync_states.is_replacement(drive) and any(is_alone):
             self._mark_loss(drive)
         # A drive without a sync state continues to count as in sync, except for the partitions that are moving to it.
@@ -205,12 +205,6 @@ class Backfill:
                 break
             found |= more
         return found
-
-
-def _has_only_replica(ring: Ring, partition: int, own: int) -> bool:
-    """Returns whether no other member has all writes of a partition. The destination of a move does not have them."""
-    move = ring.moves.get(partition)
-    return len(ring.primaries(partition)) == 1 and (move is None or move.source == own)
 
 
 def _batches(partitions: Sequence[int]) -> Iterator[list[int]]:

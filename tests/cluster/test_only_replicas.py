@@ -60,6 +60,32 @@ def test_a_bucket_that_is_lost_with_its_account_cannot_be_created_again(tmp_path
         cluster.assert_no_traceback()
 
 
+def test_a_drive_that_is_replaced_during_its_move_keeps_its_loss_until_that_is_accepted(tmp_path):
+    with closing(Cluster(tmp_path / "c", nodes=1, replicas=1)) as cluster:
+        root, drive = cluster.start().directory.root, cluster.device_path("n1")
+        client = Client(cluster.address, Signer("admin:admin", cluster.key()))
+        assert statuses(client, "PUT", BUCKETS) == {200}
+        until(lambda: len(list(root.glob("cache/*/votes-*"))) == 3, "the node has records of the drive")
+        cluster.stop()
+        assert objstore("drive", "replace", root, "n1", "d1", "d2", "--yes")[0] == 0
+        shutil.rmtree(drive)
+        drive.mkdir()
+
+        cluster.start("--no-daemons")
+        client = Client(cluster.address, Signer("admin:admin", cluster.key()))
+        assert statuses(client, "HEAD", BUCKETS) == statuses(client, "PUT", BUCKETS) == {503}
+        assert client.ask("GET", "/").status == 503
+        assert "still moving" in objstore("drive", "remove", root, "n1", "d1", "--yes")[1]
+        cluster.stop()
+
+        cluster.start()
+        until(lambda: len(list(drive.glob("damaged/*/*/*/unidentified"))) == 3, "the drive is marked")
+        until(lambda: objstore("check", root, "--accept-loss", "--yes")[0] == 0, "the loss is accepted")
+        until(lambda: objstore("drive", "remove", root, "n1", "d1", "--yes")[0] == 0, "the move has ended", 600, 5)
+        client = Client(cluster.address, Signer("admin:admin", cluster.key()))
+        until(lambda: statuses(client, "PUT", BUCKETS) == {200}, "the buckets can be created again")
+
+
 def test_the_plan_names_the_writes_that_a_returning_drive_undoes(tmp_path):
     def exchange():
         until(lambda: all((drive / "votes" / each).exists() for each in DATADIRS), "the replicators have had a pass")

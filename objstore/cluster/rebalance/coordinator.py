@@ -29,7 +29,12 @@ from objstore.cluster.rebalance.changes import (
     RaiseReplicas,
     RemoveNode,
 )
-from objstore.cluster.rebalance.device_changes import ChangeRefused, affected_rings, unknown_target_message
+from objstore.cluster.rebalance.device_changes import (
+    ChangeRefused,
+    affected_rings,
+    refuse_moving_only_replicas,
+    unknown_target_message,
+)
 from objstore.cluster.rebalance.placement import RingPlacement, place
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.rebalance.power_growth import advanced, hold_replicas, plan_power, power_advice
@@ -417,6 +422,7 @@ class RingCoordinator:
                 # A partition has only one move at a time, however long ago that move began.
                 builder.hold(moves, now_s)
             try:
+                refuse_moving_only_replicas(name, builder, change, moves.values())
                 hold_replicas(builder, change, now_s)
                 rules = replace(RingRules.of(name, policies), wanted_replicas=snapshot.manifest.replicas.get(name, 0))
                 placed[name] = place(

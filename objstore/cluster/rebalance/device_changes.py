@@ -24,7 +24,7 @@ from objstore.core.policy import Policies
 from objstore.ring.builder.new_device import NewDevice, normal_host
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.groups import group_of, meta_of
-from objstore.ring.model import Device
+from objstore.ring.model import Device, Move
 
 
 class ChangeRefused(Exception):
@@ -230,6 +230,21 @@ def _refuse_not_empty(
         raise ChangeRefused(
             f"{what} still has {change.left} partitions on disk that the replicators have not moved yet; wait until "
             "it is empty, or use --lost if it is dead"
+        )
+
+
+def refuse_moving_only_replicas(ring: str, builder: RingBuilder, change: DriveChange, moves: Iterable[Move]) -> None:
+    """Raises ChangeRefused if a change removes the source of a move that has the only replica.
+
+    Such a drive may look empty because it has lost its data, and its move then waits until that is accepted.
+    """
+    if not isinstance(change, RemoveDrive | RemoveNode) or change.is_lost or builder.replicas > 1:
+        return
+    sources = {move.source for move in moves}
+    if moving := [device.device for device in affected_devices(ring, builder, change) if device.id in sources]:
+        raise ChangeRefused(
+            f"{change.node.name}/{moving[0]} has the only replicas of data that is still moving; keep the store "
+            "running until the move has ended, and see objstore status for what it is waiting for"
         )
 
 

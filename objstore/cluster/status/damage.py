@@ -40,7 +40,9 @@ def damage_problems(facts: ClusterSnapshot, losses: Mapping[str, int]) -> Iterat
             amounts.append(f"an unknown number of {' and '.join(sorted(kinds))}")
         text = f"drive {disk.node}/{disk.device} has damaged or lost its copy of {' and '.join(amounts)}"
         text += "; no spare copy is left" * is_at_risk
-        text += ", so its backfill and any move of its data wait for the check" * (is_at_risk and bool(unknown))
+        if is_at_risk and unknown:
+            command = "objstore check" + " --accept-loss" * (unknown != {"object"})
+            text += f", so its backfill and any move of its data wait for {command}"
         yield HealthProblem(severity, "damaged", disk.node, text)
     for node, count in facts.others.damaged.items():
         text = f"node {node} knows of {_counted(count, 'damaged or lost item')}"

@@ -59,7 +59,9 @@ def test_writes_that_a_drive_cannot_identify_are_not_counted_as_one_object(clust
     DamageMarkers(Fs(), str(cluster.nodes / "n2" / "d1"), "containers").add(UNKNOWN_HASH, [UNIDENTIFIED])
     assert problems(cluster)[0].text.endswith("1 account listing and an unknown number of listings and objects")
     DamageMarkers(Fs(), str(cluster.nodes / "n3" / "d1"), "objects").add(UNKNOWN_HASH, [UNIDENTIFIED])
-    assert problems(cluster)[0].text.endswith("its backfill and any move of its data wait for the check")
+    assert problems(cluster)[0].text.endswith(
+        "its backfill and any move of its data wait for objstore check --accept-loss"
+    )
 
 
 def test_the_advice_to_clear_the_quarantine_waits_for_the_repair(cluster):

@@ -21,7 +21,10 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.trust.channel import ChannelError
+from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.disk.fs import Fs
+from tests.support.clock import SimClock
 from tests.support.cluster import objstore
 
 ANYTHING = ResolvedChange(Continue(), DriveUsage())
@@ -407,3 +410,26 @@ def test_yes_alone_does_not_reduce_the_tolerance(tmp_path):
     assert objstore("node", "remove", tmp_path, "n4", "--reduce-tolerance")[0] == 2
     assert objstore("node", "drain", tmp_path, "n4", "--reduce-tolerance")[0] == 2
     assert "done: " in done("node", "drain", tmp_path, "n4", "--reduce-tolerance", "--yes")
+
+
+def test_the_source_of_the_only_replicas_is_not_removed_during_their_move(tmp_path):
+    done("init", tmp_path, "--nodes", "1", "--replicas", "1", "--part-power", "4")
+    done("drive", "replace", tmp_path, "n1", "d1", "d2", "--yes")
+    code, plan, _ = objstore("drive", "remove", tmp_path, "n1", "d1", "--yes")
+    assert code == 1 and "n1/d1 has the only replicas of data that is still moving" in plan
+
+
+@pytest.mark.parametrize("is_emptied", [False, True])
+def test_a_removed_drive_is_added_again_at_its_path_and_is_no_replacement(tmp_path, is_emptied):
+    root, places = tmp_path / "c", [tmp_path / f"disk{number}" for number in range(3)]
+    for place in places:
+        place.mkdir()
+    done("init", root, "--replicas", "2", "--part-power", "4", "--drives", *places)
+    states = SyncStateStore(root / "nodes" / "n1", root / "cache" / "n1", "containers", SimClock())
+    (root / "cache" / "n1").mkdir(parents=True, exist_ok=True)
+    states.write(Fs(), "disk2", SyncState())
+    done("drive", "remove", root, "n1", "disk2", "--lost", "--yes")
+    if is_emptied:
+        shutil.rmtree(places[2] / "objstore-data")
+    done("drive", "add", root, "n1", places[2], "--yes")
+    assert not states.is_replacement("disk2") and not states.has("disk2", "0")
