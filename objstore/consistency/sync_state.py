@@ -111,7 +111,10 @@ _File = tuple[int, int]
 
 
 class SyncStateStore:
-    """Reads and writes the sync state of one data directory on a node's drives. Only a drive's replicator writes it."""
+    """Reads and writes the sync state of one data directory on a node's drives.
+
+    Only a drive's replicator declares partitions in sync.
+    """
 
     def __init__(
         self, drives: Path | str, memory: Path | str, datadir: str, clock: Clock, remembered_s: float = REMEMBERED_S

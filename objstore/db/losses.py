@@ -66,12 +66,6 @@ def mark(database: Database, loss: Loss) -> None:
     _on_drive(database, damage.mark, database.shared.fs, database.location, loss)
 
 
-def mark_unidentified(database: Database) -> None:
-    """Durably records that the drive of a replica may have lost any database of which it has no file."""
-    location = database.location
-    _on_drive(database, damage.mark_unidentified, database.shared.fs, location.device_path, location.datadir)
-
-
 def inherit(database: Database, loss: Loss) -> None:
     """Marks a replica for the loss of the one whose place it takes. Its own copy cannot vouch for lost settings."""
     fs = database.shared.fs

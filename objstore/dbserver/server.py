@@ -8,20 +8,21 @@ from __future__ import annotations
 import hashlib
 import logging
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Protocol
 
 from objstore.config.cluster import Cluster
 from objstore.consistency import leases
 from objstore.consistency.leases import Leases
-from objstore.consistency.sync_state import SyncStateStore
+from objstore.consistency.sync_state import NONE, SyncStateStore
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.limits import Limits
 from objstore.core.names import BackendPath
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
-from objstore.db import losses
+from objstore.db import damage, losses
 from objstore.db import metadata as meta
 from objstore.db.database import Database, Databases
 from objstore.db.kind import DatabaseKind
@@ -36,6 +37,7 @@ from objstore.ring.moves import only_holder
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Reserve
+from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.guarded_devices import GuardedDevices
 from objstore.wire.consistency.lease import ABSENT_S, LEASE_S, LESSEE, leased, lessee_of
 from objstore.wire.consistency.times import (
@@ -177,7 +179,8 @@ class DatabaseServer:
             if not is_in_sync and self._has_only_replica(path.device, digest):
                 # The replicator marks a replaced drive too, but clients can arrive before its first pass.
                 if database.read_in_thread(self.votes.is_replacement, path.device):
-                    losses.mark_unidentified(database)
+                    with disk_errors(path.device):
+                        self.databases.threads.run_short(database.location.device_path, self._mark_replaced, database)
                 del request.environ[FIRST_LOOK]
             response = handler(request)
             if not is_in_sync:
@@ -186,6 +189,15 @@ class DatabaseServer:
             return response
 
         return respond
+
+    def _mark_replaced(self, database: Database) -> None:
+        """The drive also gets an empty sync state, or it would be marked again after its loss is accepted. Blocks."""
+        fs, location = self.databases.fs, database.location
+        version = self.votes.version(location.device)
+        if self.votes.is_replacement(location.device):
+            damage.mark_unidentified(fs, location.device_path, location.datadir)
+            with suppress(OSError):  # Another process has been first, or the next request tries again.
+                self.votes.write(fs, location.device, NONE, version)
 
     def _has_only_replica(self, device: str, digest: bytes) -> bool:
         ring = self.ring.find()

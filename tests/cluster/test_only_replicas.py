@@ -76,10 +76,12 @@ def test_a_drive_that_is_replaced_during_its_move_keeps_its_loss_until_that_is_a
         assert statuses(client, "HEAD", BUCKETS) == statuses(client, "PUT", BUCKETS) == {503}
         assert client.ask("GET", "/").status == 503
         assert "still moving" in objstore("drive", "remove", root, "n1", "d1", "--yes")[1]
+        until(lambda: objstore("check", root, "--accept-loss", "--yes")[0] == 0, "the listings are given up")
+        assert statuses(client, "HEAD", BUCKETS) == {404} and not list(drive.glob("damaged/*/*/*/unidentified"))
         cluster.stop()
 
         cluster.start()
-        until(lambda: len(list(drive.glob("damaged/*/*/*/unidentified"))) == 3, "the drive is marked")
+        until(lambda: list(drive.glob("damaged/objects/*/*/unidentified")), "the replicator has marked the objects")
         until(lambda: objstore("check", root, "--accept-loss", "--yes")[0] == 0, "the loss is accepted")
         until(lambda: objstore("drive", "remove", root, "n1", "d1", "--yes")[0] == 0, "the move has ended", 600, 5)
         client = Client(cluster.address, Signer("admin:admin", cluster.key()))

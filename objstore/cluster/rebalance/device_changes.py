@@ -244,7 +244,7 @@ def refuse_moving_only_replicas(ring: str, builder: RingBuilder, change: DriveCh
     if moving := [device.device for device in affected_devices(ring, builder, change) if device.id in sources]:
         raise ChangeRefused(
             f"{change.node.name}/{moving[0]} has the only replicas of data that is still moving; keep the store "
-            "running until the move has ended, and see objstore status for what it is waiting for"
+            "running until the move has ended; if objstore status reports a loss, that must be accepted first"
         )
 
 
