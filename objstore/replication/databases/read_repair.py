@@ -11,6 +11,7 @@ An incomplete replica cannot do that alone (healing.py).
 from __future__ import annotations
 
 import logging
+import os
 import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
@@ -38,7 +39,7 @@ from objstore.replication.databases.healing import DatabaseHealer, Refill
 from objstore.replication.databases.plan import PeerStatus
 from objstore.replication.databases.sender import DatabaseSender
 from objstore.replication.databases.summaries import SummaryReader
-from objstore.ring.model import ReplicaLocation
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.wire.consistency import backfill
@@ -162,9 +163,7 @@ class DatabaseRepairHandlers:
             return unless_stalled(partial(self._refill, device_path, partitions[0], hash_hex, target), check)
         databases = self.node.databases
         copied = databases.threads.run(device_path, _copies_by_partition, device_path, databases.kind.datadir, power)
-        if ring is not None and databases.threads.run(
-            device_path, damage.has_unidentified, databases.fs, device_path, databases.kind.datadir
-        ):
+        if ring is not None and ring.moves and databases.threads.run(device_path, self._has_lost, device_path, ring):
             # The destination of a move would deny the lost databases, so the move waits until their loss is accepted.
             partitions = [each for each in partitions if each not in ring.moves]
         for partition in partitions:
@@ -176,6 +175,12 @@ class DatabaseRepairHandlers:
             if green.monotonic() > until_s:
                 break
         return _confirming(done)
+
+    def _has_lost(self, device_path: str, ring: Ring) -> bool:
+        """Returns whether a drive has unidentified losses, even if it has not been marked yet. Blocks."""
+        databases = self.node.databases
+        is_unmarked = ring.replica_count < 2 and self.node.votes.is_replacement(os.path.basename(device_path))
+        return is_unmarked or damage.has_unidentified(databases.fs, device_path, databases.kind.datadir)
 
     def _refill(self, device_path: str, partition: int, hash_hex: str, target: int) -> Response:
         """Pushes one database to an incomplete replica. Raises BadRequest or Damaged."""

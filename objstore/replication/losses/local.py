@@ -62,7 +62,9 @@ class LocalLosses:
         hashes = query.hashes or list(islice(wanted, ITEMS_MAX))
         objects = {each: self.names(each) for each in hashes}
         is_complete = bool(query.hashes) or len(hashes) < ITEMS_MAX
-        return LossReport(sorted(before | stale()), self.has_unidentified, objects, is_complete)
+        # A replaced drive gets its marker in its replicator's first pass, which another drive's backfill may precede.
+        has_unidentified = sync_states.is_replacement(self.device) or self.has_unidentified
+        return LossReport(sorted(before | stale()), has_unidentified, objects, is_complete)
 
     def adopt(self, objects: Iterable[tuple[str, ObjectNames, int]]) -> None:
         """Marks the writes that other members have lost, unless this drive has them.

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import mark_stale
+from objstore.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.core.timestamp import Timestamp
 from objstore.db import damage, losses, second_copy
 from objstore.db.damage import Loss
@@ -502,10 +502,13 @@ def test_earlier_formats_get_no_copies_and_lowering_removes_them(make):
     assert not Path(drive, second_copy.DIRECTORY).exists()
 
 
-def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, monkeypatch):
+@pytest.mark.parametrize("is_marked", [True, False])
+def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, monkeypatch, is_marked):
     world = make(1, replicas=1)
     source, peers = world.node(A), world.replicas["container"].replicator(0).sender.peers
-    damage.mark_unidentified(Fs(), world.database().location.device_path, "containers")
+    monkeypatch.setattr(SyncStateStore, "is_replacement", lambda *_: not is_marked)
+    if is_marked:
+        damage.mark_unidentified(Fs(), world.database().location.device_path, "containers")
     ring = move_to_new_drive(world.nodes, "container")
     monkeypatch.setattr(ReloadingRing, "file_age_s", lambda ring: 3600.0)
     world.nodes.stop(0)
@@ -519,4 +522,4 @@ def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, 
 
     assert confirmed() == []
     accept_all_losses(world.nodes.directory)
-    assert confirmed() == moving
+    assert confirmed() == moving * is_marked

@@ -8,7 +8,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import STALE_PARTITIONS, mark_stale
+from objstore.consistency.sync_state import STALE_PARTITIONS, SyncState, SyncStateStore, mark_stale
 from objstore.core.entries import entry_name
 from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
@@ -17,6 +17,7 @@ from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
 from objstore.proxy.register import SealedRegisters
 from objstore.replication import backfill
 from objstore.replication.losses import sweep
+from objstore.replication.losses.local import LocalLosses
 from objstore.ring.formats.ring_file import load
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
@@ -25,9 +26,11 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.losses import UNREADABLE
 from objstore.storage.packed.log import Rebuilding
 from objstore.storage.packed.rows import entries_of
+from objstore.wire.replication.losses import LossQuery
 from tests.integration.s3.test_snapshots import Bucket
 from tests.support.bit_rot import flip_bit
 from tests.support.both_apis import Site
+from tests.support.clock import SimClock
 from tests.support.drive_objects import DriveObjects
 from tests.support.new_drive import move_to_new_drive
 from tests.support.object_lock import versioning
@@ -342,6 +345,17 @@ def test_a_move_waits_until_the_check_has_identified_the_lost_writes_of_its_sour
     check_store(store.nodes.directory)
     assert not store.repair(3)[STALE_PARTITIONS]
     assert (store.markers(0).of(UNKNOWN_HASH), store.get()) == ([], DAMAGED)
+
+
+def test_a_replaced_drive_reports_unknown_losses_before_it_is_marked(world, tmp_path):
+    store = world("single")
+    states = SyncStateStore(store.drive(0).parent, tmp_path, "objects", SimClock())
+    local = LocalLosses(store.engine(0), store.markers(0), store.drive(0).name, 0, store.ring.part_power)
+    query = LossQuery(local.power, [store.partition])
+    states.write(Fs(), local.device, SyncState())
+    assert not local.report(query, states).has_unidentified
+    mark_stale(Fs(), store.drive(0))
+    assert local.report(query, states).has_unidentified
 
 
 def test_the_listing_shows_a_lost_deletion(world):
