@@ -154,7 +154,8 @@ def test_an_emptied_drive_counts_as_failed_until_the_reconstructor_has_filled_it
     with cluster:
         assert cluster.request("PUT", "/c")[0] == 201
         Client(cluster, "a", 20)
-        until(lambda: objstore("status", tmp_path)[0] == 0 and (cluster.device_path("n1") / "votes").is_dir(), "health")
+        until(lambda: len(list(tmp_path.glob("cache/n1/votes-*"))) == 3, "the node has records of its drive")
+        until(lambda: objstore("status", tmp_path)[0] == 0, "health")
         with cluster.killed("n1"):
             shutil.rmtree(cluster.device_path("n1"))
             cluster.device_path("n1").mkdir()
