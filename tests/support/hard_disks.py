@@ -11,6 +11,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from tests.clients import tools
+from tests.support.cluster import until
 from tests.support.mounts import CannotMount
 from tests.support.packages import apt_install, programs, run
 
@@ -82,10 +83,9 @@ class HardDisk:
 
     def _unmount(self) -> None:
         """Processes that have been killed may still be exiting. A failure must not pass for a missing tool."""
-        deadline_s = time.monotonic() + _RELEASE_S
-        while (done := subprocess.run(["umount", self.path], capture_output=True, text=True)).returncode:
-            assert time.monotonic() < deadline_s, done.stderr
-            time.sleep(0.05)
+        until(
+            lambda: not subprocess.run(["umount", self.path]).returncode, f"{self.path} is unmounted", _RELEASE_S, 0.2
+        )
 
     def _stop_simulator(self) -> None:
         """The kernel releases the file some time after the loop device has been detached.
