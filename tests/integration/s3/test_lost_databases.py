@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -506,9 +507,9 @@ def test_earlier_formats_get_no_copies_and_lowering_removes_them(make):
 def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, monkeypatch, is_marked):
     world = make(1, replicas=1)
     source, peers = world.node(A), world.replicas["container"].replicator(0).sender.peers
-    monkeypatch.setattr(SyncStateStore, "is_replacement", lambda *_: not is_marked)
+    mark = partial(damage.mark_unidentified, Fs(), world.database().location.device_path, "containers")
     if is_marked:
-        damage.mark_unidentified(Fs(), world.database().location.device_path, "containers")
+        mark()
     ring = move_to_new_drive(world.nodes, "container")
     monkeypatch.setattr(ReloadingRing, "file_age_s", lambda ring: 3600.0)
     world.nodes.stop(0)
@@ -520,6 +521,9 @@ def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, 
         reply = peers.catch_up(source, moving[0], headers, backfill.encode(moving))
         return sorted(backfill.confirmed(moving, reply.headers, reply.body))
 
-    assert confirmed() == []
+    with monkeypatch.context() as patch:
+        patch.setattr(SyncStateStore, "is_replacement", lambda *_: not is_marked)
+        assert confirmed() == []
+    mark()
     accept_all_losses(world.nodes.directory)
-    assert confirmed() == moving * is_marked
+    assert confirmed() == moving
