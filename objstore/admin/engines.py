@@ -19,6 +19,7 @@ from objstore.config.cluster import load_cluster
 from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.policy import FILE_ENGINE, PACKED_ENGINE
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 POLL_MAX_S = 2.0
@@ -106,7 +107,7 @@ class EngineAdmin:
     def _check_powers(self) -> None:
         """Raises EngineChangeRefused while a partition power is being raised, which would renumber the converter's
         work."""
-        for ring in map(load, self._directory.etc.glob("object*.ring.gz")):
+        for ring in map(load, presence.matching(self._directory.etc, "object*.ring.gz")):
             if ring.next_part_power is not None or ring.wanted_part_power is not None:
                 raise EngineChangeRefused("the partition power is being raised; wait until that has finished")
 

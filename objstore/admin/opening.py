@@ -24,6 +24,7 @@ from objstore.config.cluster import load_cluster
 from objstore.core.addresses import is_loopback
 from objstore.core.traffic import TrafficMode
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free
 
@@ -81,7 +82,7 @@ def open_running(directory: ClusterDirectory, opening: Opening, author: str) -> 
     _require_key(directory)
     message = {"do": REQUEST, "ip": opening.ip, "agent_port": opening.agent_port, "weight": opening.weight}
     problem = reload_and_wait(directory, message=message)
-    if directory.members_file.exists():
+    if presence.exists(directory.members_file):
         journal.note(directory, author, "node", "token", "--ip", opening.ip)
     if problem.startswith("expected one of"):
         problem = "it was started by an earlier release; restart it, and repeat the command"

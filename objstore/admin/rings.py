@@ -26,6 +26,7 @@ from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.core.errors import DomainError
 from objstore.ring.formats.ring_file import load_shared
 from objstore.ring.model import Ring
+from objstore.runtime.disk import presence
 
 
 class UnknownNode(DomainError):
@@ -89,7 +90,7 @@ class RingAdmin:
     @cached_property
     def rings(self) -> Mapping[str, Ring]:
         """The local rings, by name."""
-        paths = sorted(self.directory.etc.glob(f"*{RING_SUFFIX}"))
+        paths = presence.matching(self.directory.etc, f"*{RING_SUFFIX}")
         return {path.name.removesuffix(RING_SUFFIX): load_shared(path) for path in paths}
 
     def planner(self) -> Planner:

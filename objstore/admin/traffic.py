@@ -33,6 +33,7 @@ from objstore.core.errors import DomainError
 from objstore.core.traffic import HostNetwork, TrafficMode, TrafficPolicy
 from objstore.http.status import HTTPStatus
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 T = TypeVar("T")
@@ -135,7 +136,7 @@ class TrafficAdmin:
     def _create_key(self) -> None:
         """Creates the key that a single-machine cluster of an earlier release lacks."""
         path = self._directory.etc / KEY_FILE
-        if not path.exists():
+        if not presence.exists(path):
             Fs().replace_file(str(path), f"{ClusterKey(new_key()).text()}\n".encode(), 0o600)
             give_to_owner(path, self._directory.swift_conf.stat())
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -11,6 +10,7 @@ from typing import Any
 from objstore.cli.environment import value_of
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.cluster.directory import ON_DRIVE
+from objstore.runtime.disk import presence
 
 _VARIABLE = "OBJSTORE_CLUSTER"
 _CLUSTER_FILES = ("etc", "swift.conf", ON_DRIVE)
@@ -107,4 +107,4 @@ def _is_path(word: str) -> bool:
 
 
 def _is_cluster(word: str) -> bool:
-    return any(os.path.exists(Path(word, name)) for name in _CLUSTER_FILES)
+    return any(presence.exists(Path(word, name)) for name in _CLUSTER_FILES)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import argparse
-import os
 from pathlib import Path
 from typing import Any
 
 from objstore.core.ellipses import expanded
+from objstore.runtime.disk import presence
 
 
 class DriveList(argparse.Action):
@@ -20,7 +20,7 @@ class DriveList(argparse.Action):
         for text in values:
             try:
                 # Earlier releases created a folder with the range in its name, and that folder is still their drive.
-                paths += map(Path, [text] if os.path.isdir(text) else expanded(text))
+                paths += map(Path, [text] if presence.is_usable_dir(text) else expanded(text))
             except ValueError as error:
                 raise argparse.ArgumentError(self, f"{text!r:.200}: {error}") from None
         setattr(namespace, self.dest, paths)

@@ -23,6 +23,7 @@ from objstore.cli.commands import BY_NAME, GROUPS, Command, command_in
 from objstore.cli.conventions import parser_of, suggestion, take_json_option
 from objstore.cli.default_cluster import use_default_cluster
 from objstore.cli.environment import parse_with_variables
+from objstore.cli.file_errors import described
 from objstore.cli.known_variables import unknown_variables
 from objstore.cli.minio import program as minio
 from objstore.cli.parsing import parse_arguments
@@ -165,6 +166,11 @@ def run_command(run: Callable[[], int], terminal: Terminal) -> int:
     except BrokenPipeError:
         stop_writing()
         return OK
+    except OSError as error:
+        if error.filename is None:
+            raise
+        terminal.report_problem(described(error))
+        return EX_CONFIG
 
 
 def _import_permanently(name: str) -> ModuleType:

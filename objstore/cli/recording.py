@@ -23,6 +23,7 @@ from objstore.config.errors import EX_CONFIG, ConfigError
 from objstore.core.activity.json_lines import json_lines
 from objstore.core.activity.record import COMMAND, RequestRecord
 from objstore.core.activity.redaction import REDACTED
+from objstore.runtime.disk import presence
 from objstore.runtime.process.current import acting_as
 
 _SHOWN_ARGUMENTS = frozenset(
@@ -109,7 +110,7 @@ def _words(values: Mapping[str, object]) -> Iterator[str]:
 
 def _has_swift_conf(directory: Path) -> bool:
     with suppress(OSError):
-        return (directory / FILE_NAME).is_file()
+        return presence.is_file(directory / FILE_NAME)
     return False
 
 

@@ -26,6 +26,7 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.minio_drives import OWN_FOLDER
 
 STORAGE_KINDS = ("object", "container", "account")
@@ -50,8 +51,8 @@ class ClusterDirectory:
         """
         root = Path(os.path.realpath(os.path.expanduser(path)))
         places = (root / ON_DRIVE, root / OWN_FOLDER / ON_DRIVE)
-        found = (each for each in places if os.path.isdir(each / "etc"))
-        own = (each for each in found if not (each.is_symlink() and is_squatted(each.readlink().parent)))
+        found = (each for each in places if presence.is_dir(each / "etc"))
+        own = (each for each in found if not (presence.is_symlink(each) and is_squatted(each.readlink().parent)))
         return cls(next((each.resolve() for each in own), root))
 
     @property
@@ -100,7 +101,7 @@ class ClusterDirectory:
 
     @property
     def exists(self) -> bool:
-        return self.etc.is_dir()
+        return presence.is_dir(self.etc)
 
     @property
     def swift_conf(self) -> Path:
@@ -118,7 +119,7 @@ class ClusterDirectory:
     @property
     def has_proxy(self) -> bool:
         """Whether the directory should run a proxy. Only a node of a multi-node cluster may lack the proxy's file."""
-        return self.proxy_conf.exists() or not self.members_file.exists()
+        return presence.exists(self.proxy_conf) or not presence.exists(self.members_file)
 
     @property
     def members_file(self) -> Path:
@@ -131,7 +132,7 @@ class ClusterDirectory:
 
     def node_names(self) -> list[str]:
         """Returns the subdirectories of etc that contain a server's configuration, in natural order (n2 before n10)."""
-        found = {path.parent.name for path in self.etc.glob("*/*-server.conf*")}
+        found = {path.parent.name for path in presence.matching(self.etc, "*/*-server.conf*")}
         return sorted(found, key=lambda name: (len(name), name))
 
     def log_file(self, role: str, node: str) -> Path:
@@ -154,4 +155,4 @@ def is_squatted(folder: Path) -> bool:
 
 def _file_or_directory(file: Path) -> Path:
     directory = file.with_name(f"{file.name}.d")
-    return directory if directory.is_dir() else file
+    return directory if presence.is_dir(directory) else file

@@ -21,6 +21,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import NamedTuple
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 RECORD_FILE = ".generation.files"
@@ -54,7 +55,7 @@ class DamagedFile(NamedTuple):
 def record_checksums(etc: Path, names: Iterable[str], fs: Fs) -> None:
     """Records the files among these paths as intact. Raises OSError."""
     files = {}
-    for name in sorted(name for name in names if (etc / name).is_file()):
+    for name in sorted(name for name in names if presence.is_file(etc / name)):
         # In this order, an edit in between leaves an outdated time, and so does not look like damage.
         status, digest = (etc / name).stat(), digest_of((etc / name).read_bytes())
         files[name] = RecordedFile(digest, status.st_mtime_ns, status.st_ino, stat.S_IMODE(status.st_mode))
@@ -115,4 +116,4 @@ def _symptom(etc: Path, name: str, recorded: RecordedFile, folder: int, size_byt
 
 def _is_needed(etc: Path, name: str, recorded: Collection[str]) -> bool:
     partners = [name.removesuffix(own) + other for own, other in _PAIRED.items() if name.endswith(own)]
-    return name in _ESSENTIAL or any(each in recorded and (etc / each).exists() for each in partners)
+    return name in _ESSENTIAL or any(each in recorded and presence.exists(etc / each) for each in partners)

@@ -88,7 +88,7 @@ def read_ini(path: Path, encoding: str = "utf-8", drafts: Mapping[Path, str] | N
 
     drafts: Texts to use in place of the content of some files.
     """
-    files = sorted(path.glob("*.conf")) if path.is_dir() else [path]
+    files = _files_of(path)
     if not files:
         raise ConfigError([ConfigProblem(str(path), "", "", "", "at least one *.conf file in this directory")])
     sections: dict[str, dict[str, IniEntry]] = {}
@@ -104,11 +104,35 @@ def read_ini(path: Path, encoding: str = "utf-8", drafts: Mapping[Path, str] | N
     return IniFile(path, sections, defaults)
 
 
+def read_optional_ini(path: Path) -> IniFile:
+    """Like read_ini(), but a missing file is an empty one."""
+    try:
+        path.stat()
+    except FileNotFoundError, NotADirectoryError:
+        return IniFile(path, {})
+    except OSError as error:
+        raise _unreadable(path, error) from None
+    return read_ini(path)
+
+
+def _files_of(path: Path) -> list[Path]:
+    try:
+        return sorted(each for each in path.iterdir() if each.name.endswith(".conf"))
+    except NotADirectoryError, FileNotFoundError:
+        return [path]
+    except OSError as error:
+        raise _unreadable(path, error) from None
+
+
+def _unreadable(path: Path, error: OSError) -> ConfigError:
+    return ConfigError([ConfigProblem(str(path), "", "", "", "a readable file", error.strerror or "")])
+
+
 def _scan(file: Path, encoding: str, draft: str | None) -> tuple[dict[str, dict[str, IniEntry]], list[ConfigProblem]]:
     try:
         text = decoded(file.read_bytes(), encoding) if draft is None else draft
     except OSError as error:
-        raise ConfigError([ConfigProblem(str(file), "", "", "", "a readable file", error.strerror or "")]) from None
+        raise _unreadable(file, error) from None
     except TextEncodingError as error:
         raise ConfigError([ConfigProblem(f"{file}:{error.line}", "", "", "", "plain text", str(error))]) from None
     sections: dict[str, dict[str, IniEntry]] = {}

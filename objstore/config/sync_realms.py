@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.config.inifile import DEFAULT, read_ini
+from objstore.config.inifile import DEFAULT, read_optional_ini
 from objstore.core.sync_realms import Realm, Realms
 
 FILE_NAME = "container-sync-realms.conf"
@@ -28,9 +28,7 @@ _log = logging.getLogger("objstore.container-sync")
 
 def load_realms(path: Path) -> Realms:
     """Reads the realms from a file. A missing file means no realms. Raises ConfigError."""
-    if not path.is_file():
-        return Realms()
-    ini, realms, problems = read_ini(path), {}, []
+    ini, realms, problems = read_optional_ini(path), {}, []
     for name in ini.sections:
         if name == DEFAULT:
             continue

@@ -38,6 +38,7 @@ from objstore.core.errors import LockTimeout
 from objstore.core.part_power import overlapping, partition_at
 from objstore.ring.identity import drive_label
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 DIRECTORY = "votes"
@@ -230,7 +231,7 @@ class SyncStateStore:
             return False
         # Both recorded markers must differ, so that damage to one of them does not report a loss.
         marks = {each[:_INHERITED_DIGITS] for each in recorded[::2]}
-        if os.path.lexists(self._path(drive)):
+        if presence.lexists(self._path(drive)):
             return bool(found) and len(recorded) == 4 and found[0][:_INHERITED_DIGITS] not in marks
         if origin := self._origin(drive):
             return origin not in marks
@@ -254,10 +255,10 @@ class SyncStateStore:
 
     def lacks_record(self, drive: str) -> bool:
         """Returns whether the state must be written again, because the loss of its file would go unnoticed."""
-        return os.path.isdir(self._memory) and self._recorded(drive) is None
+        return presence.is_dir(self._memory) and self._recorded(drive) is None
 
     def _record(self, fs: Fs, drive: str, fields: list[str]) -> None:
-        if os.path.isdir(self._memory):
+        if presence.is_dir(self._memory):
             fs.replace_file(self._record_path(drive), " ".join(fields).encode())
 
     def _read(self, drive: str) -> SyncState:
@@ -294,7 +295,7 @@ class SyncStateStore:
 
     def _is_tracked(self, drive: str) -> bool:
         new = f"{self._drives}/{drive}/{DIRECTORY}/{_NEW}"
-        return os.access(new, os.F_OK) or os.access(self._record_path(drive), os.F_OK)
+        return presence.exists(new) or presence.exists(self._record_path(drive))
 
     def _recorded(self, drive: str) -> list[str] | None:
         """Returns the fields of the record in recon_cache_path, or None if there is no record."""
@@ -318,7 +319,7 @@ def distrust(fs: Fs, memory: Path, drive: str, datadirs: Iterable[str]) -> None:
     """
     fs.make_directories(str(memory))
     for datadir in datadirs:
-        if not os.path.exists(path := f"{memory}/{DIRECTORY}-{drive}-{datadir}"):
+        if not presence.exists(path := f"{memory}/{DIRECTORY}-{drive}-{datadir}"):
             fs.replace_file(path, b"")
 
 

@@ -58,6 +58,7 @@ from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import JSON
 from objstore.middleware.monitoring.activity.recorder import NodeRecorder
 from objstore.middleware.signed.tempurl_signature import signed_query
+from objstore.runtime.disk import presence
 from objstore.runtime.green import ThreadPool, monotonic
 
 _BODY_MAX = 16_384
@@ -331,4 +332,4 @@ def _proxy_conf(settings: ConsoleSettings, global_conf: Mapping[str, str]) -> Pa
         return Path(settings.proxy_conf)
     file = swift_dir_of(global_conf) / "proxy-server.conf"
     directory = file.with_name(f"{file.name}.d")
-    return directory if directory.is_dir() else file
+    return directory if presence.is_dir(directory) else file

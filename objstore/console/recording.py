@@ -14,6 +14,7 @@ from objstore.http.status import CLIENT_CLOSED_REQUEST, error_name
 from objstore.http.wsgi.environ import RAW_TARGET, Environ, ExchangeOutcome, on_finish
 from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes
 from objstore.middleware.monitoring.activity.recorder import NodeRecorder
+from objstore.runtime.disk import presence
 from objstore.runtime.process import shutdown
 
 _TEXT_MAX = 2048
@@ -21,7 +22,7 @@ _TEXT_MAX = 2048
 
 def recorder_beside(proxy: ServerFile) -> NodeRecorder | None:
     """Returns a recorder for the proxy's node, or None if that has no swift.conf. Raises ConfigError."""
-    if not (proxy.swift_dir / FILE_NAME).exists():
+    if not presence.exists(proxy.swift_dir / FILE_NAME):
         return None
     settings = load_cluster(proxy.swift_dir).recording
     recorder = NodeRecorder(NodeRecords.beside(proxy.swift_dir, settings, proxy.settings.recon_cache_path))

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from objstore.runtime import green
-from objstore.runtime.disk import wake_stamps
+from objstore.runtime.disk import presence, wake_stamps
 
 ACTIVE_S = 120.0
 """The time after a stamp at which the daemons make their last passes.
@@ -137,7 +137,7 @@ class NodeActivity:
         rings: dict[str, tuple[int, int]] = {}
         drives: dict[str, tuple[int, int]] = {}
         with suppress(OSError):
-            for path in self._swift_dir.glob("*.ring.gz"):
+            for path in presence.matching(self._swift_dir, "*.ring.gz"):
                 rings[path.name] = (status := path.stat()).st_ino, status.st_mtime_ns
             for place in (f"{drive}/{name}" for drive in os.listdir(self._devices) for name in _WATCHED):
                 with suppress(OSError):

@@ -12,7 +12,6 @@ two cycles, and a cycle takes less than half of verify_days. See doc/decisions/0
 from __future__ import annotations
 
 import heapq
-import os
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -22,6 +21,7 @@ from objstore.daemon.audit_record import DAY_S, FILE_NAME, VERIFY_DAYS, AuditRec
 from objstore.daemon.pace import DueTime
 from objstore.daemon.pass_ import PassJob, PassReport, due_order
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 J = TypeVar("J", bound=PassJob)
@@ -74,7 +74,7 @@ class AuditCycle:
         self._has_gaps = record.has_gaps
         self._scans = dict.fromkeys(record.finished, True)
         self._saved_s = self._opened.monotonic_s
-        self._is_on_drive = os.path.exists(f"{directory}/{FILE_NAME}")
+        self._is_on_drive = presence.exists(f"{directory}/{FILE_NAME}")
 
     @property
     def time_left_s(self) -> float:
@@ -133,7 +133,7 @@ class AuditCycle:
         self.note_verified_at(now.wall_s - (now.monotonic_s - self._opened.monotonic_s))
         stored = read_record(self.directory, now.wall_s)
         if stored is None:
-            if self._is_on_drive and not os.path.exists(f"{self.directory}/{FILE_NAME}"):
+            if self._is_on_drive and not presence.exists(f"{self.directory}/{FILE_NAME}"):
                 self.note_gap()
             since_s = now.wall_s if self._is_on_drive else min(self._record.since_s, now.wall_s)
             self._record = replace(self._record, since_s=since_s, verified_s=None)

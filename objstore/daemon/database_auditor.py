@@ -43,6 +43,7 @@ from objstore.runtime import green
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.disk.drive_layout import read_layout
@@ -124,7 +125,7 @@ class DatabaseAuditor:
 
     def _open_scan(self, device: str, *, may_resume: bool) -> None:
         path, datadir = self.devices.path(device), self.databases.kind.datadir
-        if os.path.isdir(f"{path}/{datadir}"):
+        if presence.is_dir(f"{path}/{datadir}"):
             cycle = self._cycles.open(
                 f"{path}/{datadir}", lambda: str(read_layout(path, datadir)), may_resume=may_resume
             )
@@ -258,7 +259,7 @@ class DatabaseAuditor:
         try:
             found = self.databases.threads.run(location.device_path, audit_in_place, path, location.datadir)
         except sqlite3.Error as error:
-            if self.databases.threads.read_short(location.device_path, os.path.exists, path):
+            if self.databases.threads.read_short(location.device_path, presence.exists, path):
                 raise
             raise NotFound(location.hash) from error  # A split has removed it meanwhile.
         # Time spent waiting for a hung drive is not load, so it must not lengthen the pause.

@@ -82,6 +82,7 @@ from objstore.db.unbuilt import NeedsFile, UnbuiltDatabases, built_files, elsewh
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import REPAIR_FLOOR, BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.errors import disk_errors
@@ -619,7 +620,7 @@ class Database:
             if is_read_failure(error):
                 self.shared.logger.error("path=%r problem=%s: the database cannot be read", path, error)
                 return ReadFailed(path, str(error))
-            if is_missing(error) and not self.read_in_thread(_exists, path):
+            if is_missing(error) and not self.read_in_thread(presence.exists, path):
                 return NotFound(self.location.hash)
             # Without a free inode, SQLite reports only that it cannot open its journal.
             if is_full(error) or (is_missing(error) and self.read_in_thread(is_exhausted, self.location.device_path)):
@@ -910,15 +911,6 @@ def _or_merge() -> Iterator[None]:
         yield
     except NeedsFile:
         raise _NeedsWrite(is_old=False) from None
-
-
-def _exists(path: str) -> bool:
-    """Returns whether a path exists. Unlike os.path.exists, this raises the errors of a failing drive."""
-    try:
-        os.stat(path)
-    except FileNotFoundError, NotADirectoryError:
-        return False
-    return True
 
 
 def _fill(path: str, initialize: Callable[[Connection], None], stored_format: int) -> None:

@@ -21,6 +21,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.sql import Connection
 
 LARGE_BYTES = 4 << 20
@@ -51,7 +52,7 @@ def is_large(path: str) -> bool:
 def keep_journal(connection: Connection, path: str) -> None:
     """Keeps the journal of a write transaction that has not changed anything yet, if the file is being copied."""
     marker = f"{os.path.dirname(path)}/{_MARKER}"
-    if not os.access(marker, os.F_OK):
+    if not presence.exists(marker):
         return
     # After any error, the copier misses this journal and discards its copy.
     with suppress(OSError), open(marker, "rb") as file:

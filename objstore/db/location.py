@@ -18,6 +18,7 @@ from dataclasses import dataclass, field, replace
 
 from objstore.core.hashing import suffix_of
 from objstore.core.part_power import HASH_BITS, is_partition_of, partition_at
+from objstore.runtime.disk import presence
 
 ACCOUNTS = "accounts"
 CONTAINERS = "containers"
@@ -79,7 +80,7 @@ class Location:
         if self.datadir == ACCOUNTS:
             path = f"{directory}/{self.hash}.db"
             try:
-                os.stat(path)  # os.path.exists would report a failing drive as a missing account.
+                os.stat(path)
             except FileNotFoundError, NotADirectoryError:
                 return []
             return [path]
@@ -113,7 +114,7 @@ class Location:
             return None
         top, rest = f"{self.device_path}/{self.datadir}", f"{suffix_of(self.hash)}/{self.hash}"
         for power in range(HASH_BITS + 1):
-            if os.access(f"{top}/{partition_at(self.hash, power)}/{rest}", os.F_OK):
+            if presence.exists(f"{top}/{partition_at(self.hash, power)}/{rest}"):
                 found = self.under(power)
                 if found != self and found.files():
                     return None if self.files() else found

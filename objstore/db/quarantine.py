@@ -12,12 +12,13 @@ import uuid
 
 from objstore.db import damage
 from objstore.db.location import Location
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 
 def quarantine(fs: Fs, location: Location) -> str | None:
     """Moves a database's directory durably. Returns the new path, or None if another process has already moved it."""
-    if not os.path.isdir(location.directory):
+    if not presence.is_dir(location.directory):
         return None
     damage.mark(fs, location, damage.Loss.SETTINGS)
     target_parent = f"{location.device_path}/quarantined/{location.datadir}"

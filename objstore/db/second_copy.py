@@ -26,6 +26,7 @@ from objstore.db import damage
 from objstore.db import metadata as meta
 from objstore.db.location import ACCOUNTS, CONTAINERS, Location
 from objstore.db.pending.journal import journal_of
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 DIRECTORY = "settings"
@@ -94,7 +95,7 @@ def read(fs: Fs, location: Location) -> SavedSettings | None:
 
 def exists(location: Location) -> bool:
     """Returns whether there is a copy. Even a damaged one shows that the drive has had the database."""
-    return os.access(_path(location), os.F_OK)
+    return presence.exists(_path(location))
 
 
 def update(fs: Fs, location: Location, settings: SavedSettings) -> None:

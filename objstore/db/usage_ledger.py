@@ -19,6 +19,7 @@ from pathlib import Path
 
 from objstore.core.usage import DAYS_KEPT, OTHER, UsageCounts
 from objstore.db.connection import connect, is_corrupt, is_read_failure, retry_while_busy
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.sql import Connection
 
 _BUSY_S = 2.0
@@ -89,7 +90,7 @@ class UsageLedger:
                         found.setdefault(kind, {})[name] = tuple(numbers)
             return found
 
-        return retry_while_busy(attempt, time.sleep, _BUSY_S) if self._path.exists() else {}
+        return retry_while_busy(attempt, time.sleep, _BUSY_S) if presence.exists(self._path) else {}
 
 
 def _places(

@@ -18,6 +18,7 @@ from objstore.config.errors import ConfigError, with_location
 from objstore.config.inifile import read_ini
 from objstore.config.settings import Settings, SettingType, boolean, choice, decimal, number, reads, setting, text
 from objstore.http.wsgi.environ import CACHE, CacheService, Environ, StartResponse, WSGIApp
+from objstore.runtime.disk import presence
 from objstore.runtime.net.client_tls import client_context
 
 
@@ -114,7 +115,7 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
 def _shared_conf(global_conf: dict[str, str]) -> dict[str, str]:
     """Returns the options in [memcache] of memcache.conf that this filter supports."""
     path = swift_dir_of(global_conf) / "memcache.conf"
-    if not path.exists():
+    if not presence.exists(path):
         return {}
     pairs = {key.lower(): value for key, value in read_ini(path).pairs("memcache").items()}
     own = {key: value for key, value in pairs.items() if key in CacheSettings.keys()}

@@ -15,6 +15,7 @@ from objstore.config.inifile import IniEntry, IniFile, read_ini
 from objstore.config.loader import load_app
 from objstore.config.report import check, pipeline
 from objstore.proxy.app import app_factory
+from objstore.runtime.disk import presence
 
 _PIPELINE = "pipeline:main"
 _NOT_INTERNAL = frozenset({"gatekeeper", "tempauth", "keystoneauth", "authtoken"})
@@ -126,7 +127,7 @@ def user_pipeline(swift_dir: Path) -> Any:
 
 def _proxy_with_only(swift_dir: Path, wanted: Sequence[str]) -> IniFile | None:
     """Returns the configuration of the node's proxy with only these filters, or None if it has none of them."""
-    paths = [path for name in ("proxy-server.conf.d", "proxy-server.conf") if (path := swift_dir / name).exists()]
+    paths = [path for name in ("proxy-server.conf.d", "proxy-server.conf") if presence.exists(path := swift_dir / name)]
     if not paths or not os.access(paths[0], os.R_OK):
         return None
     ini = read_ini(paths[0])

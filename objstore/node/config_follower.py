@@ -28,6 +28,7 @@ from objstore.node.config_lease import LEASE_S, ConfigLease, lease_clock_s
 from objstore.node.watchdog import spawn_watchdog
 from objstore.proxy.register import RegisterUnavailable, WrongRegisterKey
 from objstore.runtime import green
+from objstore.runtime.disk import presence
 from objstore.runtime.process.worker import Program, Worker
 from objstore.runtime.telemetry import logs
 
@@ -118,7 +119,11 @@ class ConfigFollower:
 
     def _signature(self) -> list[tuple[str, int, int]]:
         etc = self._directory.etc
-        paths = (*etc.glob("*.conf"), *etc.glob("*.conf.d/*.conf"), *etc.glob("config.json"))
+        paths = (
+            *presence.matching(etc, "*.conf"),
+            *presence.matching(etc, "*.conf.d/*.conf"),
+            *presence.matching(etc, "config.json"),
+        )
         return sorted((path.name, (status := os.stat(path)).st_ino, status.st_mtime_ns) for path in paths)
 
 

@@ -28,6 +28,7 @@ from objstore.core.policy import FILE_ENGINE, Policy
 from objstore.object.settings import ObjectServerSettings
 from objstore.ring.part_powers import part_powers
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import control
@@ -198,4 +199,4 @@ class NodeConverter:
     def _has_leftovers(self, name: str, policy: Policy) -> bool:
         """Returns whether the drive has a log, even an empty one, that the target engine does not use."""
         log = DriveDirectories(self._devices.path(name)).packed(policy.index)
-        return policy.convert_to == FILE_ENGINE and os.path.lexists(log)
+        return policy.convert_to == FILE_ENGINE and presence.lexists(log)

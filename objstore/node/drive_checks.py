@@ -23,6 +23,7 @@ from objstore.config.server import CLIENT_FACING_ROLES
 from objstore.consistency.fault_tolerance import database_tolerance, fewest_available, object_tolerance
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.features import ESSENTIAL, missing_feature
 from objstore.runtime.disk.fs import Fs
@@ -52,7 +53,7 @@ def _problems(cluster: Cluster, servers: Sequence[ServerFile]) -> dict[str, str]
 
 def _problem(cluster: Cluster, server: ServerFile, drive: Path) -> str:
     with suppress(OSError):  # A full or read-only drive serves reads, and status reports a failing one.
-        if is_mounted(drive) if server.settings.mount_check else drive.is_dir():
+        if is_mounted(drive) if server.settings.mount_check else presence.is_usable_dir(drive):
             guard = drive_guard(server, cluster)
             if problem := guard.problem(drive.name):
                 return problem if problem == guard.attribute_problem(drive.name) else ""

@@ -46,6 +46,7 @@ from objstore.node.keymaster_check import keymaster_problems
 from objstore.ring.builder.file import load_builder
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import expendable
@@ -194,7 +195,7 @@ def _require_usable(directory: ClusterDirectory) -> None:
     """Raises DomainError or ConfigError if a directory that is restored from these files could not be started."""
     for damaged in damaged_files(directory.etc):
         raise NotCopied(f"{damaged.describe(directory.etc)}; the next start restores it from the drives")
-    for builder in sorted(directory.etc.glob("*.builder")):
+    for builder in presence.matching(directory.etc, "*.builder"):
         load_builder(builder)
     cluster, servers = load_cluster(directory.etc), read_servers(directory)
     read_policy(directory.etc)
@@ -213,7 +214,7 @@ def _is_usable(
 ) -> bool:
     if adopt_replacement(drive, directory):
         _log.info("device=%s: an empty file system is mounted in the drive's place, and will be filled", drive.name)
-    is_present = is_mounted(drive) if mount_check else drive.is_dir()
+    is_present = is_mounted(drive) if mount_check else presence.is_usable_dir(drive)
     is_usable = is_present and not any(guard.problem(drive.name) for guard in guards)
     recorder.observe(is_usable=is_usable)
     return is_usable

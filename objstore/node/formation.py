@@ -36,6 +36,7 @@ from objstore.http.server.listener import Server
 from objstore.http.transport.tls import server_context
 from objstore.node.agent import LIMITS
 from objstore.runtime import green
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import CannotListen, listen
 from objstore.runtime.process import current
@@ -104,7 +105,7 @@ def prepare_node(directory: ClusterDirectory, settings: PeerSettings, secret: st
     key, fs, is_new = PeerKey.derive(secret) if secret else read_key(directory.etc), Fs(), not directory.exists
     if key is None:
         raise InitError(f"{directory.etc} has no key for its peers, and no cluster secret was given")
-    if not is_new and not directory.members_file.exists():
+    if not is_new and not presence.exists(directory.members_file):
         host = _wait_for(lambda: _own_host(settings.peers, settings.host), say)
         opening = checked_opening(directory, host, settings.cluster.base_port - 1)
         for line in opening_lines(directory, opening):

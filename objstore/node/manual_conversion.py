@@ -24,6 +24,7 @@ from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.policy import PACKED_ENGINE
 from objstore.daemon.settings import RECON_DIRECTORY
 from objstore.node.converter import NodeConverter
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process.current import acting_as
 from objstore.runtime.process.table import ONCE, ProcessInfo, objstore_processes
@@ -69,7 +70,7 @@ def advance(
 
 
 def _servers(etc: Path, kind: str) -> list[ServerFile]:
-    paths = sorted({path for pattern in _SERVER_FILES for path in etc.glob(pattern.format(kind))})
+    paths = sorted({path for pattern in _SERVER_FILES for path in presence.matching(etc, pattern.format(kind))})
     return [scan_server(path, f"{kind}-server", path.parent.name) for path in paths]
 
 

@@ -16,6 +16,7 @@ from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.node import daemons
 from objstore.node.checks import all_problems
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import CannotListen
 from objstore.runtime.process.control import Message
@@ -26,7 +27,7 @@ _ERRORS = (ChangeRefused, ConfigError, DomainError, OSError)
 
 def open_cluster(directory: ClusterDirectory, supervisor: Supervisor, message: Message) -> Message:
     """Commits the opening and reloads, unless that has been done. A refusal changes nothing."""
-    if directory.members_file.exists():
+    if presence.exists(directory.members_file):
         return supervisor.reload()
     try:
         if problems := all_problems(directory)[0]:

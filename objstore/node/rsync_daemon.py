@@ -18,6 +18,7 @@ from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.cluster.trust.rsync_access import ACCESS_FILE, write_access
 from objstore.config.cluster import load_cluster
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import NO_SPACE
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, is_free
@@ -73,7 +74,7 @@ def write(
     )
     Fs().update_file(check.script, rsyncd.CHECK_SCRIPT.encode())
     access = directory.etc.resolve() / ACCESS_FILE
-    if not access.exists():
+    if not presence.exists(access):
         write_access(directory.etc, read_policy(directory.etc), Fs())
     text = rsyncd.text(where, rsyncd.modules(servers), lock_file, owner, others, check, str(access))
     Fs().update_file(str(directory.etc / rsyncd.FILE_NAME), text.encode())

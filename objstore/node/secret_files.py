@@ -15,6 +15,7 @@ from objstore.cluster.setup.node_layout import SECRET_FILES
 from objstore.cluster.setup.root_key import KEYMASTER_FILE
 from objstore.cluster.trust import rsync_access
 from objstore.config.generated_keys import is_generated
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.secret_modes import restrict_to_owner
 
 DECLARED_FILE = "declared.json"
@@ -36,7 +37,7 @@ def secret_files(directory: ClusterDirectory) -> Iterator[Path]:
     """Yields the paths of the files, of which some may be missing."""
     etc, proxy, tls = directory.etc, directory.proxy_conf, SelfSignedFiles.in_etc(directory.etc)
     yield directory.swift_conf
-    yield from sorted(proxy.glob("*.conf")) if proxy.is_dir() else [proxy]
+    yield from presence.matching(proxy, "*.conf") if presence.is_dir(proxy) else [proxy]
     if is_generated(etc / KEYMASTER_FILE):
         yield etc / KEYMASTER_FILE
     yield from (etc / name for name in _NAMES)

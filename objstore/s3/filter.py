@@ -34,6 +34,7 @@ from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.throttle import THROTTLE
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency import cohorts
+from objstore.runtime.disk import presence
 from objstore.s3.auth.authentication import (
     AUTHENTICATION,
     Authentication,
@@ -313,7 +314,7 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     if not settings.enabled:
         return lambda app: SwiftTags(SwiftSubresources(app, settings), settings)
     swift_dir = swift_dir_of(global_conf)
-    minio = load_cluster(swift_dir).minio if (swift_dir / FILE_NAME).exists() else MinioSwitches()
+    minio = load_cluster(swift_dir).minio if presence.exists(swift_dir / FILE_NAME) else MinioSwitches()
     if keys.DROPS_LEADING_SLASH in switched_on(minio, settings.minio_defaults):
         capabilities.register("drop_leading_slash")
     capabilities.register(

@@ -14,7 +14,6 @@ Paths are str, because they are passed directly to system calls thousands of tim
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -23,6 +22,7 @@ from typing import NamedTuple
 
 from objstore.core.errors import LockTimeout
 from objstore.core.policy import policy_directory
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -48,11 +48,11 @@ class DriveDirectories(NamedTuple):
     def has_packed_records(self, policy_index: int) -> bool:
         """Returns whether any volume of a policy is not empty. Raises OSError."""
         directory = self.packed(policy_index)
-        return os.access(directory, os.F_OK) and any(path.stat().st_size for path in Path(directory).glob("*-*.v*"))
+        return any(path.stat().st_size for path in presence.matching(Path(directory), "*-*.v*"))
 
     def has_had_entries(self, policy_index: int) -> bool:
         """Returns whether the log of a policy has ENTRIES_MARK (packed/volumes.py). Raises OSError."""
-        return any(Path(self.packed(policy_index)).glob("*-*.v2"))
+        return any(presence.matching(Path(self.packed(policy_index)), "*-*.v2"))
 
     def sync_state(self, policy_index: int) -> str:
         """Returns the file that consistency/sync_state.py keeps. While it is empty, no partition is in sync."""

@@ -13,6 +13,7 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 
@@ -23,7 +24,7 @@ def move_to_quarantine(fs: Fs, path: str, quarantine_directory: str, random_hex:
     """
     fs.make_directories(quarantine_directory)
     target = f"{quarantine_directory}/{os.path.basename(path)}"
-    if os.path.lexists(target):
+    if presence.lexists(target):
         target = f"{target}-{random_hex()}"
     try:
         fs.rename(path, target)

@@ -181,6 +181,18 @@ def test_a_user_without_a_passwd_entry_and_without_home_can_serve(container, pub
 
 
 @as_root
+@pytest.mark.long_except("status")
+@pytest.mark.parametrize("command", ["status", "down", "up", "env", "doctor", "ls --cluster", "user list"])
+def test_a_directory_of_another_user_is_not_reported_as_missing(public, command):
+    (public / "store/etc").mkdir(parents=True)
+    (public / "store").chmod(0o700)
+    words = [*AS_UNKNOWN_USER, sys.executable, "-m", "objstore.cli.main", *command.split(), public / "store"]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_S)
+    assert done.stderr == f"objstore: {public}/store: Permission denied; run this as its owner, root\n"
+    assert done.returncode == 78
+
+
+@as_root
 @pytest.mark.long
 def test_secrets_of_another_owner_get_a_warning(container, public):
     """OpenShift gives a pod any user, and makes the volume writable for that user's group."""

@@ -172,6 +172,19 @@ def test_only_the_restricted_reader_unpickles():
     assert loaders <= {"core/pickles.py"}, f"{loaders} import pickle; only core/pickles.py may"
 
 
+HIDES_ERRORS = re.compile(
+    r"os\.path\.(exists|lexists|isdir|isfile|islink)\b|os\.F_OK|(?<!entry)\.(exists|is_dir|is_file|is_symlink)\(\)"
+)
+
+
+def test_no_error_is_taken_for_a_missing_file():
+    """The methods of an os.DirEntry, which must be called `entry`, do raise errors."""
+    # The configuration cannot import the runtime, and the console's pages are a part of the package.
+    exempt = {"runtime/disk/presence.py", "config/inifile.py", "config/shipped_files.py", "console/page_files.py"}
+    users = {relative(path) for path in MODULES if HIDES_ERRORS.search(path.read_text())}
+    assert users - exempt == set(), "use objstore/runtime/disk/presence.py"
+
+
 def test_trust_settings_become_tls_contexts_in_one_module():
     makers = {relative(path) for path in MODULES if re.search(r"create_default_context\(|TLS_CLIENT", path.read_text())}
     # cluster/trust/certificate.py has no trust settings: its peers are known by the fingerprint of their certificate.

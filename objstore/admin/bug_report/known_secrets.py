@@ -12,6 +12,7 @@ from objstore.admin.bug_report.settings import KEYMASTER_PATH, IniLine, has_plai
 from objstore.config.errors import is_secret
 from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE
 from objstore.middleware.auth.tempauth.users import PREFIXES as USER_LINES
+from objstore.runtime.disk import presence
 
 _SECRET_NAME = re.compile(r"secret|password|passwd|token|credential|(?<!access)_key$", re.IGNORECASE)
 _PASSWORD_IN_URL = re.compile(r"://[^/\s:]*:(\S+)@")
@@ -25,7 +26,7 @@ _WORD_MIN = 8
 
 def known_secrets(etc: Path, environ: Mapping[str, str]) -> set[str]:
     """Returns the secrets of the files that can be read."""
-    found, files = set(), [path for pattern in _KEY_FILES for path in etc.glob(pattern)]
+    found, files = set(), [path for pattern in _KEY_FILES for path in presence.matching(etc, pattern)]
     for name, value in environ.items():
         if _SECRET_NAME.search(name.removesuffix("_FILE")):
             if name.endswith("_FILE"):
@@ -39,11 +40,11 @@ def known_secrets(etc: Path, environ: Mapping[str, str]) -> set[str]:
                 named = etc / line.value.replace("%(here)s", str(path.parent))
                 if line.name.endswith("_file") and _SECRET_NAME.search(line.name):
                     files.append(named)
-                elif line.name == KEYMASTER_PATH and named not in inis and named.is_file():
+                elif line.name == KEYMASTER_PATH and named not in inis and presence.is_file(named):
                     inis.append(named)
     for path in files:
         with suppress(OSError, ValueError):
-            if path.is_file():
+            if presence.is_file(path):
                 text = read_text(path)
                 found.update(text.splitlines(), _GENERATED.findall(text))
     return {each.strip() for each in found} - {"", "true", "false"}

@@ -17,6 +17,7 @@ from objstore.config.cluster import HashSettings, PolicySettings
 from objstore.config.settings import boolean
 from objstore.core.activity.redaction import REDACTED
 from objstore.core.text_files import TextEncodingError, decoded
+from objstore.runtime.disk import presence
 
 _FILE_BYTES_MAX = 16 << 20
 _PATTERNS = ("*.conf", "*/*.conf", "*/*.conf.d/*.conf")
@@ -50,8 +51,8 @@ class IniLine(NamedTuple):
 
 def ini_files(etc: Path) -> list[Path]:
     """Omits the files of the rsync daemon, which are generated and have another syntax."""
-    found = (path for pattern in _PATTERNS for path in etc.glob(pattern))
-    return sorted(path for path in found if path.is_file() and not path.name.startswith("rsyncd"))
+    found = (path for pattern in _PATTERNS for path in presence.matching(etc, pattern))
+    return sorted(path for path in found if presence.is_file(path) and not path.name.startswith("rsyncd"))
 
 
 def read_text(path: Path) -> str:

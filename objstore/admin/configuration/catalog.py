@@ -26,6 +26,7 @@ from objstore.config.report import pipeline, section_of
 from objstore.config.server import ROLE_PORTS, ServerSettings
 from objstore.config.settings import did_you_mean
 from objstore.core.errors import DomainError
+from objstore.runtime.disk import presence
 
 SHARED_KEYS = tuple(key for key, (_, readers) in AGREED.items() if len(readers) > 1)
 _OF_ONE_NODE = frozenset(
@@ -157,7 +158,7 @@ class NodeCatalog:
     def proxy_section(self, name: str) -> IniPlace | None:
         """Returns the section of one of the proxy's filters. A fault in a storage server's file does not affect it."""
         path = self._directory.proxy_conf
-        return self._filter_place(path, name, "") if path.exists() else None
+        return self._filter_place(path, name, "") if presence.exists(path) else None
 
     def _places(self, component: str, key: str) -> Iterator[SettingPlace]:
         if component in (LIMITS_SECTION, OWN_SECTION):
@@ -194,4 +195,4 @@ class NodeCatalog:
             for kind in STORAGE_KINDS
         ]
         found += [(directory.proxy_conf, "proxy-server", ""), (directory.console_conf, "console", "")]
-        return [each for each in found if each[0].exists()]
+        return [each for each in found if presence.exists(each[0])]

@@ -30,6 +30,7 @@ from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db.location import CONTAINERS
 from objstore.http.client.peer_identity import calling_as
 from objstore.runtime import green
+from objstore.runtime.disk import presence
 from objstore.runtime.process import control, lock
 from objstore.wire.check import CheckOperation
 from objstore.wire.consistency.times import AVAILABLE, STRONG
@@ -86,7 +87,7 @@ def check_none_native(directory: ClusterDirectory, change: str) -> None:
     """Refuses a change while a bucket is native. A cluster that has never had a bucket need not be running."""
     if not (is_multi_node(directory) or lock.is_held(directory.run)):
         drives = local_drives(directory, "container")
-        if all(drive.is_dir() and not any((drive / CONTAINERS).glob("*")) for drive in drives):
+        if all(presence.is_usable_dir(drive) and not any((drive / CONTAINERS).glob("*")) for drive in drives):
             return
     refuse_native(native_buckets(load_cluster(directory.etc), has_had_entries=True), change)
 

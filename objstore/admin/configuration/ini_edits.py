@@ -12,6 +12,7 @@ from pathlib import Path
 from objstore.cluster.etc_checksums import require_intact
 from objstore.config.inifile import DEFAULT, IniEntry, IniFile, read_ini
 from objstore.core.text_files import decoded
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 
@@ -64,7 +65,7 @@ class IniDraft:
 
     def _edit(self, path: Path, lines: Mapping[IniPlace, str]) -> None:
         entries = {place: self._entry(place) for place in lines}
-        last = max(path.glob("*.conf")) if path.is_dir() else path
+        last = max(presence.matching(path, "*.conf")) if presence.is_dir(path) else path
         files = {file: self._text(file).split("\n") for file in {each.file for each in entries.values() if each}}
         for place, entry in sorted(entries.items(), key=lambda item: -item[1].line if item[1] else 0):
             if entry is not None:

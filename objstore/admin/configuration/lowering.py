@@ -30,6 +30,7 @@ from objstore.db.maintenance.lowering import LoweredDrive, lower_drive
 from objstore.http.client.peer_identity import calling_as
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
+from objstore.runtime.disk import presence
 from objstore.runtime.process import lock
 from objstore.wire.check import CheckOperation
 
@@ -60,7 +61,9 @@ def lower_cluster(directory: ClusterDirectory) -> int:
         return lower_through_servers(load_cluster(directory.etc))
     drives = {ring: local_drives(directory, ring) for ring in _KINDS}
     results = [each for ring, own in drives.items() for each in lower_local_drives(directory.etc, ring, own)]
-    problems = {str(drive): "it is missing" for own in drives.values() for drive in own if not drive.is_dir()}
+    problems = {
+        str(drive): "it is missing" for own in drives.values() for drive in own if not presence.is_usable_dir(drive)
+    }
     if any(each.uploads for each in results):
         problems[THIS_MACHINE] = "it has open multipart uploads, for which it must be running"
     if problems:
@@ -79,7 +82,7 @@ def lower_local_drives(etc: Path, ring: str, drives: Iterable[Path]) -> list[Low
 
     def lower() -> list[LoweredDrive]:
         with closing(Databases(_KINDS[ring], logging.getLogger("objstore.format"))) as databases:
-            return [lower_drive(databases, str(drive), power) for drive in drives if drive.is_dir()]
+            return [lower_drive(databases, str(drive), power) for drive in drives if presence.is_usable_dir(drive)]
 
     return green.in_hub(lower)
 

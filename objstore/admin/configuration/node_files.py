@@ -37,6 +37,7 @@ from objstore.core.rate_limits import is_limit_entry
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.auth.tempauth.users import CHECK_INTERVAL_S
 from objstore.middleware.encryption.keymaster import KeymasterSettings, keyring_of
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 LOCK_S = 150.0
@@ -124,7 +125,9 @@ class NodeFiles:
     def wait_for_proxy(self) -> None:
         """Waits until a running proxy has noticed the last edit of its users."""
         path = self.directory.proxy_conf
-        files = [*path.glob("*.conf")] if path.is_dir() else [path] if path.exists() else []
+        files = (
+            [*presence.matching(path, "*.conf")] if presence.is_dir(path) else [path] if presence.exists(path) else []
+        )
         age_s = time.time() - max((file.stat().st_mtime for file in files), default=0.0)
         time.sleep(min(CHECK_INTERVAL_S, max(0.0, CHECK_INTERVAL_S - age_s)))
 

@@ -20,6 +20,7 @@ from typing import Any
 
 from objstore.admin.importing.model import REHEARSED, ImportRecord, ObjectContent
 from objstore.copying.version import ListedObject
+from objstore.runtime.disk import presence
 
 SOURCE, DESTINATION = 0, 1
 _FORMAT = 1
@@ -64,12 +65,12 @@ class ImportJournal:
     @classmethod
     def open(cls, path: Path, *, is_dry: bool = False) -> ImportJournal:
         """Opens the file, and creates it if necessary. A dry run gets a temporary copy. Also raises OSError."""
-        if not (is_dry or path.exists()):
+        if not (is_dry or presence.exists(path)):
             path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
             os.close(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600))
         connection = sqlite3.connect("" if is_dry else path, timeout=0, isolation_level=None, check_same_thread=False)
         try:
-            if is_dry and path.exists():
+            if is_dry and presence.exists(path):
                 with closing(cls.open(path)) as original:
                     original._connection.backup(connection)
             version = connection.execute("PRAGMA user_version").fetchone()[0]

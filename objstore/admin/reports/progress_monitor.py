@@ -35,7 +35,7 @@ from objstore.core.errors import DomainError
 from objstore.daemon import recon
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives
-from objstore.runtime.disk import failed_drives
+from objstore.runtime.disk import failed_drives, presence
 from objstore.runtime.disk.devices import is_mounted
 from objstore.storage.inspection import OccupiedSpace, occupied_space
 
@@ -174,7 +174,7 @@ class ProgressMonitor:
     def _state(self, drive: _Drive) -> list[PartitionStates]:
         servers = self._servers[drive]
         with suppress(OSError):
-            if is_mounted(drive.path) if servers[0].settings.mount_check else drive.path.is_dir():
+            if is_mounted(drive.path) if servers[0].settings.mount_check else presence.is_usable_dir(drive.path):
                 return list(self._counters[drive.node].partitions(servers, self._rings, drive.path.name))
         return []
 

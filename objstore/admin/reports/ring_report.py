@@ -21,6 +21,7 @@ from objstore.ring.builder.file import load_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.model import Ring
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import lock
@@ -94,7 +95,7 @@ def ring_summaries(rings: RingAdmin) -> tuple[int | None, list[str], list[RingSu
     """
     etc = rings.directory.etc
     notes: list[str] = []
-    if rings.has_builders and any(etc.glob(f"*{BUILDER_SUFFIX}")):
+    if rings.has_builders and any(presence.matching(etc, f"*{BUILDER_SUFFIX}")):
         notes = RingCoordinator(etc).foreign()
     manifest = read_manifest(etc, Fs())
     remote: list[tuple[str, str]] = []
@@ -141,7 +142,7 @@ def _summarize(rings: RingAdmin, path: Path, name: str, ring: Ring, remote: Iter
     """Summarizes one ring. `remote` holds (node, ring file) for each file that differs on a remote node."""
     digest = digest_of(path.read_bytes())
     builder_path = path.with_name(f"{name}{BUILDER_SUFFIX}")
-    builder = load_builder(builder_path) if rings.has_builders and builder_path.exists() else None
+    builder = load_builder(builder_path) if rings.has_builders and presence.exists(builder_path) else None
     shown = builder or RingBuilder.from_ring(ring, 0)
     now_s = int(time.time())
     return RingSummary(
@@ -171,7 +172,7 @@ def _differing(rings: RingAdmin, file_name: str, digest: str) -> tuple[str, ...]
     for server in rings.servers:
         path = server.swift_dir / file_name
         # The directory's own file is not read again, because a step may have replaced it in the meantime.
-        if not path.exists() or (not _is_same_folder(path, rings) and digest_of(path.read_bytes()) != digest):
+        if not presence.exists(path) or (not _is_same_folder(path, rings) and digest_of(path.read_bytes()) != digest):
             found[server.node] = None
     return tuple(found)
 

@@ -33,6 +33,7 @@ from objstore.db.scanner import DatabaseScanner, UnreadableDatabase, read_file
 from objstore.db.usage_ledger import UsageRows
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives
+from objstore.runtime.disk import presence
 
 _BUSY_TIMEOUT_S = 0.5
 _OWN_SCAN_S = 10.0
@@ -144,7 +145,7 @@ def _of_drive(drive: Path, until_s: float) -> tuple[list[ContainerSize], bool]:
                     found += filter(None, [_scanner.result(location)])
                 except UnreadableDatabase:
                     is_complete = False
-        return found, is_complete and drive.is_dir()
+        return found, is_complete and presence.is_usable_dir(drive)
     except OSError:
         return found, False
 

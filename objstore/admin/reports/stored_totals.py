@@ -22,6 +22,7 @@ from objstore.db.account.totals import StoredTotals, account_totals
 from objstore.db.connection import Busy
 from objstore.db.database import MissingStat
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.disk import presence
 
 SCAN_S = 2.0
 """The deadline for reading the databases of a node. A node with more accounts reports those that it has read."""
@@ -82,7 +83,7 @@ def _of_drive(drive: Path, until_s: float) -> tuple[Partitions, bool]:
     found: Partitions = {}
     top, is_complete = drive / "accounts", True
     try:
-        for name in partitions_in(top) if top.is_dir() else ():
+        for name in partitions_in(top) if presence.is_dir(top) else ():
             for file in (top / name).glob("*/*/*.db"):
                 if time.monotonic() > until_s:
                     return found, False
@@ -92,7 +93,7 @@ def _of_drive(drive: Path, until_s: float) -> tuple[Partitions, bool]:
                     is_complete = False
     except OSError:
         return found, False
-    return found, is_complete and drive.is_dir()
+    return found, is_complete and presence.is_usable_dir(drive)
 
 
 def _merged(results: Iterable[tuple[Partitions, bool]]) -> tuple[Partitions, bool]:

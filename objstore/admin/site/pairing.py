@@ -26,6 +26,7 @@ from objstore.core.rate_limits import is_limit_entry
 from objstore.core.site import json_digest
 from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, cluster_key
 from objstore.middleware.auth.tempauth.users import option_for
+from objstore.runtime.disk import presence
 from objstore.wire.identity import cluster_id
 
 INVITATION_S = 3600
@@ -176,7 +177,7 @@ def _own_fields(directory: ClusterDirectory, url: str, authorities: str, allows_
     if url.startswith("http:") and not (is_local or allows_http):
         raise SiteError("objects would cross the network unencrypted; use https, or --allow-http in a private network")
     authority = SelfSignedFiles.in_etc(directory.etc).authority
-    if not authorities and authority.exists():
+    if not authorities and presence.exists(authority):
         authorities = authority.read_text(encoding="ascii")
     if authorities and (len(authorities) > 16_000 or "PRIVATE KEY" in authorities or ssl.PEM_HEADER not in authorities):
         raise SiteError("--ca-file: expected up to 16 kB of certificates in PEM format, without a private key")

@@ -21,6 +21,7 @@ from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.middleware.auth.tempauth.users import User
 from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.runtime.disk import presence
 from objstore.s3.settings import S3Settings
 
 LINES_MAX = 15
@@ -55,7 +56,7 @@ def banner(
     if not directory.has_proxy:
         return
     url, user = endpoint(scan_server(directory.proxy_conf, "proxy-server", PROXY_NODE)), main_user(directory)
-    has_console = has_console and directory.console_conf.exists()
+    has_console = has_console and presence.exists(directory.console_conf)
     pairs = pairs_of(directory, user) if user and s3_settings(directory.proxy_conf).enabled else []
     yield ""
     yield f"  endpoint   {url}"
@@ -66,7 +67,7 @@ def banner(
     if has_console and not (user and RESELLER_ADMIN in user.groups and (not pairs or pairs[0].is_owners)):
         yield from _operator(all_users(directory), command, where, shows_key=shows_key)
     if buckets:
-        yield f"  buckets    {_bucket_names(buckets, is_pending=directory.buckets_pending.exists())}"
+        yield f"  buckets    {_bucket_names(buckets, is_pending=presence.exists(directory.buckets_pending))}"
     with suppress(OSError, RingFileError):
         ring = load(directory.etc / "object.ring.gz")
         drives = sum(device is not None for device in ring.devices)
@@ -89,7 +90,7 @@ def banner_fields(directory: ClusterDirectory, *, shows_key: bool, has_console: 
     if not directory.has_proxy:
         return fields
     fields["endpoint"] = endpoint(scan_server(directory.proxy_conf, "proxy-server", PROXY_NODE))
-    if has_console and directory.console_conf.exists():
+    if has_console and presence.exists(directory.console_conf):
         fields["console"] = endpoint(scan_server(directory.console_conf, "console", PROXY_NODE))
     user = main_user(directory)
     pairs = pairs_of(directory, user) if user and s3_settings(directory.proxy_conf).enabled else []

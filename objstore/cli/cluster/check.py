@@ -36,6 +36,7 @@ from objstore.config.cluster import Cluster, load_cluster
 from objstore.core.errors import DomainError
 from objstore.http.client.peer_identity import calling_as
 from objstore.peers.waker import wake_drives
+from objstore.runtime.disk import presence
 
 EXAMPLE = """\
 example:
@@ -101,7 +102,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     )
     path = files.spool
     if arguments.work_dir is not None:
-        if not arguments.work_dir.is_dir():
+        if not presence.is_dir(arguments.work_dir):
             raise CommandError(f"--work-dir {arguments.work_dir}: expected an existing directory", code=USAGE)
         path = arguments.work_dir.resolve() / f"objstore-check-{cluster.secrets.hash_path('check')[:8]}.db"
     progress = _ProgressPrinter(terminal, files, options)
@@ -205,7 +206,7 @@ class _CheckCommand:
 
 
 def _is_resumable(cluster: Cluster, nodes: NodeNames, options: CheckOptions, path: Path) -> bool:
-    if not path.exists():
+    if not presence.exists(path):
         return False
     # A file that is damaged, or from another release, is replaced.
     with suppress(sqlite3.DatabaseError, TypeError, ValueError), closing(CheckSpool.open(path)) as spool:

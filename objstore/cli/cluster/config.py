@@ -34,6 +34,7 @@ from objstore.config.shipped_files import shipped_directory
 from objstore.core.account_names import short_account
 from objstore.core.errors import DomainError
 from objstore.node.checks import all_problems
+from objstore.runtime.disk import presence
 from objstore.runtime.process import lock
 
 EXAMPLE = """\
@@ -239,7 +240,7 @@ def _samples(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _check(path: Path, terminal: Terminal) -> int:
     directory = ClusterDirectory.named(path)
-    if path.is_dir() and directory.exists:
+    if presence.is_dir(path) and directory.exists:
         lines, notes = all_problems(directory)
         terminal.note(problems=list(lines))
         for line in lines:

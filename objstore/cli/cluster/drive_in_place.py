@@ -22,6 +22,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
 from objstore.cluster.recovery.drive_places import NodePlaces, node_places, restore_links
 from objstore.cluster.setup import linked_drives
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA, is_mounted
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import minio_refusal
@@ -52,7 +53,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             raise CommandError(f"{arguments.drive}: is not a drive of {node.name}, which has {known}", code=FAILED)
         data = Path(os.path.realpath(drive))
         _check_mounted(directory, node, drive, data)
-        is_new = not data.is_dir()
+        is_new = not presence.is_usable_dir(data)
         if is_new and (refusal := minio_refusal(data)):
             raise CommandError(refusal, code=FAILED)
         if is_new and not arguments.plan:
@@ -94,10 +95,10 @@ def _check_mounted(directory: ClusterDirectory, node: NodePlaces, drive: Path, d
     if any(server.settings.mount_check for server in node.servers) and data.name != LINKED_DATA:
         is_bare = not is_mounted(drive)
     else:
-        here = _file_systems([next(path for path in (data, *data.parents) if path.exists())])
+        here = _file_systems([next(path for path in (data, *data.parents) if presence.exists(path))])
         others = _file_systems(path for path in node.paths if path != drive)
         is_on_system = here <= _file_systems([Path("/"), directory.root])
-        is_bare = not data.is_dir() and is_on_system and bool(others) and here.isdisjoint(others)
+        is_bare = not presence.is_usable_dir(data) and is_on_system and bool(others) and here.isdisjoint(others)
     if is_bare:
         raise CommandError(f"{_place(data)}: nothing is mounted there; mount the drive first", code=FAILED)
 

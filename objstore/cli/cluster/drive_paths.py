@@ -16,6 +16,7 @@ from objstore.admin.rings import RingAdmin
 from objstore.cli.terminal import FAILED, CommandError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup import drive_weights, linked_drives
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 
@@ -67,7 +68,7 @@ def _known(text: str, devices: Path, names: dict[Path, str]) -> str:
 
 def _weight(data: Path, others: Iterable[Path]) -> int | None:
     """Returns a new drive's weight by size, or None for the average if it shares a file system with another drive."""
-    is_shared = any(other.is_dir() and other.stat().st_dev == data.stat().st_dev for other in others)
+    is_shared = any(presence.is_usable_dir(other) and other.stat().st_dev == data.stat().st_dev for other in others)
     return None if is_shared else drive_weights.in_order([data])[0]
 
 

@@ -28,6 +28,7 @@ from objstore.core.events.targets import BACKLOG_LIMIT, DROP, REFUSE, EventTarge
 from objstore.core.text_files import TextEncodingError, decoded
 from objstore.http.wsgi.events import EventQueueError
 from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime.disk import presence
 
 EXAMPLE = """\
 example:
@@ -91,7 +92,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _local(arguments: argparse.Namespace, terminal: Terminal) -> LocalTargets:
     root = directory_of(arguments).root
-    if (root / "swift.conf").exists():
+    if presence.exists(root / "swift.conf"):
         return LocalTargets(root)
     directory = existing_directory(arguments)
     return LocalTargets(directory.etc, partial(journal.note, directory, journal.current_author(terminal.environ)))

@@ -25,6 +25,7 @@ from objstore.cluster.state.members import is_host_name
 from objstore.cluster.trust import join_token as tokens
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 DIRECTORY = SYSTEM_DIRECTORY
@@ -187,7 +188,7 @@ def _plan(arguments: argparse.Namespace, address: tuple[str, int], ip: str) -> J
 def _token(arguments: argparse.Namespace, directory: ClusterDirectory, terminal: Terminal) -> tokens.Token | None:
     """Returns the join token, or None if none was given and an interrupted join can resume without it."""
     text = arguments.token or terminal.environ.get(_TOKEN_VARIABLE, "")
-    if not text and (directory.root / DRAFT).is_dir():
+    if not text and presence.is_dir(directory.root / DRAFT):
         return None
     try:
         return tokens.parse(text)

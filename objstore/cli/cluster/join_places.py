@@ -13,6 +13,7 @@ from string import digits
 from objstore.cli.cluster.arguments import SCHEMES
 from objstore.cli.environment import value_of
 from objstore.cli.terminal import CommandError, Terminal
+from objstore.runtime.disk import presence
 
 SYSTEM_DIRECTORY = Path("/var/lib/objstore")
 _SIMILARITY_MIN = 0.5
@@ -26,7 +27,7 @@ def default_directory(environ: Mapping[str, str]) -> Path:
     if text and not text.startswith(SCHEMES):
         return Path(text)
     # An existing directory may be another user's node, beside which no second one should appear unnoticed.
-    if os.path.exists(SYSTEM_DIRECTORY) or os.access(SYSTEM_DIRECTORY.parent, os.W_OK):
+    if presence.exists(SYSTEM_DIRECTORY) or os.access(SYSTEM_DIRECTORY.parent, os.W_OK):
         return SYSTEM_DIRECTORY
     home = Path(environ.get("HOME") or Path.home())
     return Path(environ.get("XDG_STATE_HOME") or home / ".local" / "state") / "objstore" / "node"
@@ -39,7 +40,7 @@ def check_missing_drives(paths: Sequence[Path], root: Path, terminal: Terminal) 
     `root` is the node's directory, which is none.
     """
     given = [Path(os.path.abspath(path.expanduser())) for path in paths]
-    for path in (path for path in given if not os.path.lexists(path)):
+    for path in (path for path in given if not presence.lexists(path)):
         meant = next((each for each in _similar(path) if each not in (*given, root) and _is_empty(each)), None)
         question = f"{path} does not exist. Create it, and store data on the file system that it is on?"
         if meant is not None or (terminal.is_interactive and not terminal.confirm(question)):
@@ -51,7 +52,7 @@ def check_missing_drives(paths: Sequence[Path], root: Path, terminal: Terminal) 
 
 def _similar(path: Path) -> Iterator[Path]:
     """Yields the paths that differ slightly in the first name that does not exist."""
-    parent = next(each for each in path.parents if os.path.lexists(each))
+    parent = next(each for each in path.parents if presence.lexists(each))
     name, *rest = path.relative_to(parent).parts
     with suppress(OSError):
         for other in difflib.get_close_matches(name, os.listdir(parent), _CANDIDATES_MAX, _SIMILARITY_MIN):

@@ -18,6 +18,7 @@ from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server
 from objstore.config.cluster import load_cluster
 from objstore.middleware.monitoring.metrics import metrics_token
 from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime.disk import presence
 
 EXAMPLE = """\
 example:
@@ -54,7 +55,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         directory = existing_directory(arguments)
         etc, proxy_conf = directory.etc, directory.proxy_conf
     token = metrics_token(load_cluster(etc).secrets)
-    own = read_server(proxy_conf, "proxy-server", PROXY_NODE) if proxy_conf.exists() else None
+    own = read_server(proxy_conf, "proxy-server", PROXY_NODE) if presence.exists(proxy_conf) else None
     proxies, ca_file = ([], "") if own is None else ([endpoint(own)], _ca_file(own, etc))
     jobs = [*_proxy_jobs([*proxies, *arguments.proxy], token, ca_file), *_storage_jobs(etc, token)]
     terminal.note(token=token)
@@ -88,7 +89,9 @@ def _proxy_jobs(proxies: Sequence[str], token: str, ca_file: str) -> Iterator[st
 def _storage_jobs(etc: Path, token: str) -> Iterator[str]:
     for kind in STORAGE_KINDS:
         try:
-            found = hosts([path for path in etc.glob("*.ring.gz") if path.name.split(".")[0].split("-")[0] == kind])
+            found = hosts(
+                [path for path in presence.matching(etc, "*.ring.gz") if path.name.split(".")[0].split("-")[0] == kind]
+            )
         except RingFileError as error:
             raise CommandError(str(error)) from None
         if found:

@@ -28,6 +28,7 @@ from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.node.drive_keeper import directory_secrets, repair_files
 from objstore.ring.identity.drive_label import COPY_PATH
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import expendable
 
@@ -65,7 +66,7 @@ def recover(directory: ClusterDirectory, drives: Sequence[Path], terminal: Termi
         # New paths alone must not make this directory newer than a later copy on a drive that is absent now.
         digest = EtcSnapshot.take(directory.etc).header.digest
         write_record(directory, GenerationRecord(generation + 1, digest, generation + 1, time.time_ns() // 1000), Fs())
-    if directory.members_file.exists() and (message := expendable.result_of(partial(_catch_up, directory))):
+    if presence.exists(directory.members_file) and (message := expendable.result_of(partial(_catch_up, directory))):
         terminal.say(message)
     return True
 
@@ -91,7 +92,7 @@ def announce_recovery_key(directory: ClusterDirectory, terminal: Terminal, *, sh
         paths = [path for node in drive_places.node_places(directory) for path in node.paths]
     except OSError, ConfigError:  # A full directory must start, and the start reports invalid files.
         return
-    if all(path.is_relative_to(directory.root) and not path.is_symlink() for path in paths):
+    if all(path.is_relative_to(directory.root) and not presence.is_symlink(path) for path in paths):
         return
     command = shlex.join([terminal.environ.get("OBJSTORE_COMMAND", "objstore"), "recovery-key", str(directory.root)])
     terminal.say(
@@ -103,7 +104,9 @@ def announce_recovery_key(directory: ClusterDirectory, terminal: Terminal, *, sh
     if kinds.keys() & {"owner", "chosen-owner"}:
         terminal.say("  the owner's secret key (OBJSTORE_SECRET_KEY)")
     shown = key if shows_key else f"(not a terminal; show it with: {command})"
-    terminal.say(f"  {'this node' if directory.members_file.exists() else 'this cluster'}'s recovery key {shown}")
+    terminal.say(
+        f"  {'this node' if presence.exists(directory.members_file) else 'this cluster'}'s recovery key {shown}"
+    )
     if kinds.get("chosen-owner", _STRONG_BYTES) < _STRONG_BYTES:
         terminal.report_problem(
             f"warning: the owner's secret key has fewer than {_STRONG_BYTES} characters; someone who steals a drive "
@@ -224,7 +227,7 @@ def _move(
         terminal.report_problem(f"warning: {refusal}")
     for message in drive_places.place_drives(directory, nodes, given, found, Fs()):
         terminal.say(message)
-    if nodes and all(node.devices.parent == directory.nodes and not node.devices.is_dir() for node in nodes):
+    if nodes and all(node.devices.parent == directory.nodes and not presence.is_dir(node.devices) for node in nodes):
         raise CommandError(
             f"{directory.nodes} does not lead to any drive; name the drives, in any order: objstore up "
             f"{shlex.quote(str(directory.root))} --drives PATH ..."

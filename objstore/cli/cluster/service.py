@@ -16,6 +16,7 @@ from objstore.cli.terminal import OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_servers
 from objstore.config.node_unit import HEAD, NodeService, ServiceAccount, node_unit
+from objstore.runtime.disk import presence
 from objstore.runtime.process import lock
 
 EXAMPLE = """\
@@ -51,7 +52,11 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     folder = arguments.unit_dir or (_SYSTEM_UNITS if service.account else _user_units(terminal.environ))
     path = folder / f"{service.name}.service"
     try:
-        if not arguments.force and path.exists() and not _is_same_service(path.read_text(errors="replace"), text):
+        if (
+            not arguments.force
+            and presence.exists(path)
+            and not _is_same_service(path.read_text(errors="replace"), text)
+        ):
             raise CommandError(f"{path} describes another service; choose a --name, or replace it with --force")
         folder.mkdir(parents=True, exist_ok=True)
         path.write_text(text, encoding="utf-8")

@@ -48,6 +48,7 @@ from objstore.node.drive_checks import unusable_drives
 from objstore.node.secret_files import repair_modes
 from objstore.node.serve import programs
 from objstore.node.site import with_site_follower
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.features import ESSENTIAL
 from objstore.runtime.disk.fs import Fs
@@ -182,7 +183,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
             with contextlib.suppress(OSError):
                 terminal.print_report()
         if arguments.quiet or terminal.report is not None:
-            if arguments.buckets and directory.buckets_pending.exists():
+            if arguments.buckets and presence.exists(directory.buckets_pending):
                 with contextlib.suppress(OSError):
                     terminal.report_problem("the buckets will be created as soon as enough servers respond")
             return
@@ -348,7 +349,7 @@ def _with_stack(server: ServerFile, dual_stack_roles: Collection[str]) -> Server
 
 def _gated(server: ServerFile, directory: ClusterDirectory) -> ServerFile:
     """Makes a proxy fail its readiness probe while the buckets of --buckets are pending."""
-    if server.role != "proxy-server" or not directory.buckets_pending.exists():
+    if server.role != "proxy-server" or not presence.exists(directory.buckets_pending):
         return server
     entry = IniEntry("pending_path", str(directory.buckets_pending), server.ini.path, 0)
     return replace(server, ini=replace(server.ini, defaults={**server.ini.defaults, entry.key: entry}))

@@ -17,6 +17,7 @@ from pathlib import Path
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.missing_addresses import missing_addresses
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.secret_modes import TOO_OPEN
 from objstore.runtime.net.listen import format_address, is_free, is_missing, local_host
 
@@ -90,7 +91,7 @@ def check_file_modes(files: Iterable[Path]) -> Iterator[DoctorFinding]:
     For a directory, the *.conf files in it are checked.
     """
     for path in files:
-        for file in sorted(path.glob("*.conf")) if path.is_dir() else [path]:
+        for file in presence.matching(path, "*.conf") if presence.is_dir(path) else [path]:
             try:
                 mode = stat.S_IMODE(file.stat().st_mode)
             except OSError:
@@ -107,7 +108,7 @@ def check_rings(servers: Sequence[ServerFile]) -> Iterator[DoctorFinding]:
     """Checks that all local servers use identical ring files."""
     found: dict[str, dict[Path, str]] = {}
     directories = sorted({server.swift_dir.resolve() for server in servers})
-    names = {path.name for directory in directories for path in directory.glob("*.ring.gz")}
+    names = {path.name for directory in directories for path in presence.matching(directory, "*.ring.gz")}
     for name in sorted(names):
         found[name] = {directory: _digest(directory / name) for directory in directories}
     for name, digests in found.items():

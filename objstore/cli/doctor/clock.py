@@ -17,6 +17,7 @@ from objstore.cli.s3_settings import s3_settings
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
 from objstore.config.errors import ConfigError
 from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime.disk import presence
 from objstore.runtime.host.clock_sync import is_synchronized
 
 _QUERY_TIMEOUT_S = 2.0
@@ -60,7 +61,7 @@ def check_clock_skew(
 ) -> Iterator[DoctorFinding]:
     """Reports remote storage servers whose clocks differ from the local one. Unresponsive servers are ignored here."""
     own = {server.address for server in servers}
-    rings = {path for server in servers for path in server.swift_dir.glob("*.ring.gz")}
+    rings = {path for server in servers for path in presence.matching(server.swift_dir, "*.ring.gz")}
     try:
         others = [host for host in hosts(sorted(rings)) if (host.ip, host.port) not in own]
     except RingFileError:

@@ -42,6 +42,7 @@ from objstore.config.errors import ConfigError
 from objstore.node.checks import check_cluster_directory
 from objstore.node.keymaster_check import keymaster_problems
 from objstore.node.secret_files import secret_files
+from objstore.runtime.disk import presence
 from objstore.runtime.process import control
 
 EXAMPLE = """\
@@ -156,13 +157,13 @@ def examine_directory(directory: ClusterDirectory) -> tuple[list[DoctorFinding],
 
 def examine_node(conf: Path) -> tuple[list[DoctorFinding], list[str], str]:
     """Checks the servers that one directory such as /etc/swift configures. The result is as for examine_directory()."""
-    if not conf.is_dir():
+    if not presence.is_dir(conf):
         raise CommandError(f"{conf}: expected a directory with swift.conf and the servers' files")
     servers: list[ServerFile] = []
     problems: list[str] = []
     for role, node in [(f"{kind}-server", "here") for kind in STORAGE_KINDS] + [("proxy-server", PROXY_NODE)]:
         for path in (conf / f"{role}.conf", conf / f"{role}.conf.d"):
-            if path.exists():
+            if presence.exists(path):
                 try:
                     servers.append(read_server(path, role, node))
                     if role == "proxy-server":

@@ -30,12 +30,13 @@ from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError
 from objstore.client.errors import ClientError
 from objstore.core.ellipses import expanded
+from objstore.runtime.disk import presence
 
 
 def drive_paths(text: str) -> list[Path]:
     """Returns the drives that a source names, or none if it is not a path. Raises CommandError."""
     text = text.strip()
-    if os.path.isdir(text):
+    if presence.is_dir(text):
         names = [text]
     elif text.startswith(("/", ".", "~")):
         try:

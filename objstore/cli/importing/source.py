@@ -15,6 +15,7 @@ from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.login import ExistingToken, Login, PasswordV1
 from objstore.client.s3 import S3Credentials
 from objstore.core.text_files import decoded
+from objstore.runtime.disk import presence
 
 PREFIX = "OBJSTORE_SOURCE_"
 _FORMS = "expected http(s)://HOST[:PORT], mc:ALIAS, aws:PROFILE, swift:AUTH_URL or swift:"
@@ -98,7 +99,7 @@ def _aws_profile(profile: str, environ: Mapping[str, str], prefix: str) -> Impor
         path = Path(value_of(environ, variable) or _home(environ) / ".aws" / name)
         parser = configparser.RawConfigParser(strict=False)
         try:
-            parser.read_string(_text(path) if path.exists() else "")
+            parser.read_string(_text(path) if presence.exists(path) else "")
         except configparser.Error:  # Its message would quote the line, which may contain a secret.
             raise CommandError(f"{path} is not a valid ini file") from None
         values |= parser[section] if parser.has_section(section) else {}

@@ -16,6 +16,7 @@ from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.minio.settings import checked
 from objstore.cli.minio.variables import MinioVariables
 from objstore.config.server import CLIENT_FACING_ROLES
+from objstore.runtime.disk import presence
 from objstore.runtime.net import client_tls
 from objstore.runtime.net.server_certificate import (
     AUTHORITIES_FOLDER,
@@ -48,7 +49,7 @@ def use(
     _trust(folder, warn)
     if environ.keys() & {"OBJSTORE_TLS_CERT", "OBJSTORE_TLS_SELF_SIGNED"} and not arguments.certs_dir:
         return {}
-    if os.path.lexists(certificate) or os.path.lexists(key):
+    if presence.lexists(certificate) or presence.lexists(key):
         for setting in (f"{role}.cert_dir" for role in CLIENT_FACING_ROLES):
             declaration.settings[setting] = checked(setting, "--certs-dir", str(folder))
         return {"OBJSTORE_TLS_CERT": str(certificate), "OBJSTORE_TLS_KEY": str(key)}
@@ -60,7 +61,7 @@ def use(
 def _trust(folder: Path, warn: Callable[[str], None]) -> None:
     """Trusts the authorities and, as MinIO does, the server's own certificate, which other sites may share."""
     authorities = []
-    for path in filter(os.path.isfile, entries_of(folder / AUTHORITIES_FOLDER)):
+    for path in filter(presence.is_file, entries_of(folder / AUTHORITIES_FOLDER)):
         try:
             authorities += certificates_in(path)
         except UnusableCertificate as error:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import os
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -27,6 +26,7 @@ from objstore.cluster.policies.guarantees import scheme_text
 from objstore.config.server import ROLE_PORTS
 from objstore.core.policy import ErasureScheme
 from objstore.erasure.library import unavailable_reason
+from objstore.runtime.disk import presence
 from objstore.runtime.process import current
 
 EXAMPLE = """\
@@ -98,7 +98,7 @@ def settle_directory(arguments: argparse.Namespace, environ: Mapping[str, str]) 
     """Sets `directory` to --dir, or to a drive that stands for an existing cluster. Raises CommandError."""
     given = _volumes(arguments, MinioVariables.load(environ))
     drives = [drive for of_host in given.drives.values() for drive in of_host]
-    in_use = (each for each in drives if os.path.isdir(ClusterDirectory.named(each).etc))
+    in_use = (each for each in drives if presence.is_usable_dir(ClusterDirectory.named(each).etc))
     arguments.directory = arguments.dir or next(in_use, drives[0])
 
 
@@ -185,7 +185,7 @@ def _keys(variables: MinioVariables, environ: Mapping[str, str], warn: Warn, *, 
     pair = owner_key.chosen_pair(own | given)
     # MinIO's image reads these two secrets of Docker without any variable.
     files = {f"{_ACCESS_KEY}_FILE": str(SECRETS / "access_key"), f"{_SECRET_KEY}_FILE": str(SECRETS / "secret_key")}
-    if pair is None and all(map(os.path.exists, files.values())):
+    if pair is None and all(map(presence.exists, files.values())):
         pair = owner_key.chosen_pair(files)
     key_id, key = (_DEFAULT_KEY, _DEFAULT_KEY) if pair is None else (pair.id, pair.secret)
     if key == _DEFAULT_KEY:

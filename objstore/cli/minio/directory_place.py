@@ -29,6 +29,7 @@ from objstore.cluster.recovery.recovery_key import create_recovery_key, read_rec
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA, is_mounted
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import minio_refusal
@@ -65,7 +66,7 @@ def place_for(drives: Sequence[Path], environ: Mapping[str, str]) -> DirectoryPl
     """Returns the place of the drives' directory, which need not exist. Raises CommandError."""
     on_drives = [ClusterDirectory(Path(os.path.realpath(drive)) / ON_DRIVE) for drive in drives]
     for each in on_drives:
-        if not os.path.islink(each.root) and os.path.isdir(each.etc):
+        if not presence.is_symlink(each.root) and presence.is_usable_dir(each.etc):
             return DirectoryPlace(each)
     if keys := Counter(filter(None, map(_read_key, drives))):
         name, key = keys.most_common(1)[0][0]
@@ -76,7 +77,7 @@ def place_for(drives: Sequence[Path], environ: Mapping[str, str]) -> DirectoryPl
         _check_new(drive)
     if len(drives) > 1:
         return DirectoryPlace(ClusterDirectory(_off_drives(drives, environ) / f"{ON_DRIVE}-{secrets.token_hex(8)}"))
-    if os.path.islink(on_drives[0].root):  # publish() has left it for other drives.
+    if presence.is_symlink(on_drives[0].root):  # publish() has left it for other drives.
         on_drives[0].root.unlink()
     return DirectoryPlace(on_drives[0])
 
@@ -88,7 +89,9 @@ def publish(directory: ClusterDirectory, folder: Path) -> None:
     """
     link = Path(os.path.realpath(folder)) / ON_DRIVE
     with suppress(OSError):
-        is_free = link.is_symlink() or not (link.exists() or ClusterDirectory(folder).swift_conf.exists())
+        is_free = presence.is_symlink(link) or not (
+            presence.exists(link) or presence.exists(ClusterDirectory(folder).swift_conf)
+        )
         if is_free and not minio_refusal(folder) and directory.root not in (link.resolve(), link.parent):
             Fs().replace_symlink(str(directory.root), str(link))
 
@@ -101,9 +104,9 @@ def recovery_key_on(drive: Path) -> str:
 def _check_new(drive: Path) -> None:
     if refusal := minio_refusal(drive):
         raise CommandError(refusal)
-    if os.path.isfile(ClusterDirectory(drive).swift_conf):
+    if presence.is_file(ClusterDirectory(drive).swift_conf):
         raise CommandError(f"{drive}: is the directory of a cluster; start that with: objstore up {drive}")
-    if os.path.isdir(drive) and not os.access(drive, os.W_OK):
+    if presence.is_usable_dir(drive) and not os.access(drive, os.W_OK):
         raise CommandError(
             f"{drive}: user {os.getuid()} cannot write to it; change its owner, or run the container as root like "
             "MinIO's, with the image objstore:minio"
@@ -117,7 +120,7 @@ def _off_drives(drives: Sequence[Path], environ: Mapping[str, str]) -> Path:
     """
 
     def is_suitable(folder: Path) -> bool:
-        is_writable = os.access(next(each for each in (folder, *folder.parents) if os.path.exists(each)), os.W_OK)
+        is_writable = os.access(next(each for each in (folder, *folder.parents) if presence.exists(each)), os.W_OK)
         is_on_drive = any(folder.is_relative_to(os.path.realpath(drive)) for drive in drives)
         return is_writable and not is_on_drive and not minio_refusal(folder)
 
@@ -149,6 +152,6 @@ def _drives_in_use(directory: ClusterDirectory) -> Iterator[Path]:
         for path in node.paths:
             with suppress(OSError, DomainError):
                 data = path.resolve()
-                if (is_mounted(data) if mount_check else data.is_dir()) and not minio_refusal(data):
+                if (is_mounted(data) if mount_check else presence.is_usable_dir(data)) and not minio_refusal(data):
                     if (copy := read_copy(data)) is None or copy.header.cluster == own_id:
                         yield data.parent if data.name == LINKED_DATA else data

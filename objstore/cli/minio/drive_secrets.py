@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 from pathlib import Path
 
@@ -15,6 +14,7 @@ from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.cluster.setup.linked_drives import links
 from objstore.core.errors import DomainError
 from objstore.node.drive_keeper import directory_secrets
+from objstore.runtime.disk import presence
 
 _WAIT_S, _POLL_S = 60.0, 0.5
 """A running cluster writes the copies within a few seconds of a change."""
@@ -30,7 +30,11 @@ def require_secrets_on_drives(directory: ClusterDirectory) -> None:
                 raise CommandError(
                     f"{data}: the drive could not restore the cluster's secrets, because {problem}; make sure that "
                     "it is mounted, writable and not full",
-                    *([] if os.path.isdir(data) else [f"if an empty folder has replaced it, first run: {command}"]),
+                    *(
+                        []
+                        if presence.is_usable_dir(data)
+                        else [f"if an empty folder has replaced it, first run: {command}"]
+                    ),
                     code=FAILED,
                 )
             time.sleep(_POLL_S)

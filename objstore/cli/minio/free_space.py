@@ -17,6 +17,7 @@ from objstore.cli.terminal import FAILED, CommandError
 from objstore.cluster.policies.advice import REPLICAS
 from objstore.core.policy import ErasureScheme
 from objstore.core.sizes import describe_size
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _VERSION_BYTES = 4096
@@ -145,7 +146,7 @@ def _redundancy(options: argparse.Namespace, drive_count: int) -> tuple[float, f
 
 
 def _existing(path: Path) -> Path:
-    return next(each for each in (path, *path.parents) if os.path.exists(each))
+    return next(each for each in (path, *path.parents) if presence.exists(each))
 
 
 def _used_bytes(folder: Path) -> int:

@@ -31,6 +31,7 @@ from objstore.cli.terminal import FAILED, CommandError
 from objstore.cluster.setup.linked_drives import links
 from objstore.config.cluster import load_cluster
 from objstore.core.sizes import describe_size
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import OWN_FOLDER, is_fenced
 from objstore.runtime.disk.whole_sync import sync_file_systems
@@ -177,7 +178,7 @@ def _require_consent(run: TakeoverRun) -> None:
 
 def _rehearse(run: TakeoverRun, reader: DriveReader) -> None:
     """Lets the cluster check all settings and metadata in a dry run."""
-    if run.files.journal.exists():  # An unfinished copy has ended some buckets, whose files are still there.
+    if presence.exists(run.files.journal):  # An unfinished copy has ended some buckets, whose files are still there.
         with closing(ImportJournal.open(run.files.journal)) as journal:
             reopen_buckets(journal, reader.survey.totals)
             IdentityLedger(journal, "").reopen()

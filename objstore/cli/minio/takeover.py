@@ -19,6 +19,7 @@ from objstore.cli.minio.takeover_files import MANUAL, MOVE, MOVE_PARTIAL, PARTIA
 from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.ring.identity.drive_label import read_labels
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.minio_drives import MOVE_FILE, OWN_FOLDER, SYSTEM_FOLDER
 
@@ -40,7 +41,7 @@ def plan(named: Sequence[Path], terminal: Terminal, *, has_peers: bool) -> tuple
         raise CommandError(f"{VARIABLE}={text!r:.80}: expected {expected}", code=USAGE)
     files, (kind, accepts_losses) = TakeoverFiles(named), _MODES[text.lower()]
     own, minios = files.own, files.minios
-    has_begun = any(map(os.path.isdir, own))
+    has_begun = any(map(presence.is_dir, own))
     if files.is_moved and not files.result:
         return own, _resumed_move(
             files, terminal, accepts_losses=(kind, accepts_losses) == (MOVE, True), has_peers=has_peers
@@ -75,7 +76,7 @@ def plan(named: Sequence[Path], terminal: Terminal, *, has_peers: bool) -> tuple
             f"(see {MANUAL})",
         )
     for drive in named:
-        if os.path.isdir(drive) and not os.access(drive, os.W_OK):
+        if presence.is_usable_dir(drive) and not os.access(drive, os.W_OK):
             raise CommandError(
                 f"{drive}: user {os.getuid()} cannot write to it; run objstore as MinIO's user, or use the image "
                 "objstore:minio, which runs as root"

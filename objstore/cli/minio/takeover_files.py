@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import END_FILE, MOVE_FILE, OWN_FOLDER, SYSTEM_FOLDER, is_fenced, is_minio_drive
 
@@ -58,7 +59,7 @@ class TakeoverFiles:
 
     @property
     def has_mark(self) -> bool:
-        return any(os.path.lexists(folder / MOVE_FILE) for folder in self.own)
+        return any(presence.lexists(folder / MOVE_FILE) for folder in self.own)
 
     @property
     def is_moved(self) -> bool:
@@ -150,7 +151,7 @@ class TakeoverFiles:
 
     def _first(self, name: str) -> Path:
         paths = [folder / name for folder in self.own]
-        return next(filter(os.path.exists, paths), paths[0])
+        return next(filter(presence.exists, paths), paths[0])
 
 
 def _result_on(own: Path) -> str:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from objstore.cli.environment import minio_variables, secret, value_of
 from objstore.cli.terminal import USAGE, CommandError
+from objstore.runtime.disk import presence
 
 SECRETS = Path("/run/secrets")
 """The folder in which Docker mounts secrets. MinIO looks there first for a file that a variable names."""
@@ -34,7 +35,7 @@ class MinioVariables:
         MinIO keeps a comment after a value as part of that value, so existing passwords may contain one.
         """
         path = _file(value_of(environ, _ENV_FILE))
-        text = secret({_ENV_FILE: path}, "MINIO_CONFIG_ENV") if os.path.exists(path) and os.path.getsize(path) else ""
+        text = secret({_ENV_FILE: path}, "MINIO_CONFIG_ENV") if presence.exists(path) and os.path.getsize(path) else ""
         found = {}
         for number, line in enumerate((text or "").splitlines(), 1):
             name, has_value, value = line.strip().removeprefix("export ").partition("=")
@@ -76,4 +77,4 @@ class MinioVariables:
 
 
 def _file(path: str) -> str:
-    return str(SECRETS / path) if path and os.path.isfile(SECRETS / path) else path
+    return str(SECRETS / path) if path and presence.is_file(SECRETS / path) else path

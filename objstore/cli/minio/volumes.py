@@ -15,6 +15,7 @@ from objstore.cli.terminal import USAGE, CommandError
 from objstore.cluster.formation import peer_list
 from objstore.core.ellipses import NAMES_MAX, expanded
 from objstore.core.errors import DomainError
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.process import expendable
@@ -101,7 +102,7 @@ def folder_buckets(drives: Sequence[Path], warn: Callable[[str], None], *, has_p
         if minio_refusal(drive):
             continue
         with suppress(OSError):  # The start reports a drive that is missing or unreadable.
-            for folder in sorted(each for each in drive.iterdir() if each.is_dir()):
+            for folder in sorted(each for each in drive.iterdir() if presence.is_dir(each)):
                 name = folder.name
                 if not is_bucket_name(name) or name == LINKED_DATA or (has_peers and _is_of_peers_drive(name)):
                     continue

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.config.server import ROLE_PORTS
+from objstore.runtime.disk import presence
 from objstore.runtime.process.pid_files import PidFile
 
 GROUPS = ("all", "main", "rest")
@@ -83,11 +84,11 @@ def configurations(server: str, swift_dir: Path) -> list[tuple[str, Path]]:
     """
     for name in _sources(server):
         for single in (swift_dir / f"{name}.conf", swift_dir / f"{name}.conf.d"):
-            if single.exists():
+            if presence.exists(single):
                 return [("", single)]
         several = {
             path.name.removesuffix(".d").removesuffix(".conf"): path
-            for path in sorted((swift_dir / name).glob("*"))
+            for path in presence.matching(swift_dir / name, "*")
             if path.name.endswith((".conf", ".conf.d"))
         }
         if several:

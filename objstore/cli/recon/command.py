@@ -22,6 +22,7 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime.disk import presence
 
 _EXAMPLE = """\
 examples:
@@ -171,14 +172,14 @@ def _rings(arguments: argparse.Namespace) -> list[Path]:
                 return [swift_dir / f"{policy.ring_name}.ring.gz"]
         raise CommandError(f"--policy {arguments.policy}: no such policy in {swift_dir / 'swift.conf'}", code=USAGE)
     pattern = re.compile(rf"{arguments.kind}{r'(-[0-9]+)?' if arguments.kind == 'object' else ''}\.ring\.gz")
-    found = sorted(path for path in swift_dir.glob("*.ring.gz") if pattern.fullmatch(path.name))
+    found = sorted(path for path in presence.matching(swift_dir, "*.ring.gz") if pattern.fullmatch(path.name))
     return found or [swift_dir / f"{arguments.kind}.ring.gz"]
 
 
 def _local_digests(check: ReconCheck, swift_dir: Path) -> dict[str, str]:
     files: list[Path] = []
     if check.path == "/recon/ringmd5":
-        files = sorted(swift_dir.expanduser().glob("*.ring.gz"))
+        files = presence.matching(swift_dir.expanduser(), "*.ring.gz")
     elif check.path == "/recon/swiftconfmd5":
         files = [swift_dir.expanduser() / "swift.conf"]
     found = {}

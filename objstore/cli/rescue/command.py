@@ -24,6 +24,7 @@ from objstore.core.names import RESERVED, SYSTEM_ACCOUNT, VERSIONS_PREFIX
 from objstore.core.sizes import describe_size
 from objstore.core.version_names import is_deleted, parse_version_name
 from objstore.ring.identity.drive_label import read_labels
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.salvage import UnreadablePart
@@ -58,7 +59,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     root = Path(os.path.realpath(arguments.folder.expanduser()))
     try:
         drives = _drives(arguments.drives, root)
-        if root.exists() and not (root / WORK).is_dir() and set(os.listdir(root)) - {"lost+found"}:
+        if presence.exists(root) and not presence.is_dir(root / WORK) and set(os.listdir(root)) - {"lost+found"}:
             raise CommandError(f"{root}: has other files; name an empty folder", code=USAGE)
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         (root / WORK).mkdir(exist_ok=True)
@@ -84,7 +85,7 @@ def _drives(paths: Sequence[Path], root: Path) -> list[Path]:
     clusters: dict[Path, str] = {}
     for given in paths:
         path = Path(os.path.realpath(given.expanduser()))
-        data = path / LINKED_DATA if (path / LINKED_DATA).is_dir() else path
+        data = path / LINKED_DATA if presence.is_dir(path / LINKED_DATA) else path
         if root.is_relative_to(path):
             raise CommandError(f"{root}: is on the drive {given}; name a folder elsewhere", code=USAGE)
         try:

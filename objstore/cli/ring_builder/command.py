@@ -35,6 +35,7 @@ from objstore.core.text_files import TextEncodingError
 from objstore.ring.builder.state import RebalanceReport, RingBuilder
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _GAIN_PERCENT = 1.0  # A smaller gain is not worth the traffic that a new ring causes.
@@ -109,7 +110,7 @@ def _plain_arguments(argv: Sequence[str]) -> list[str]:
 def _create(session: RingBuilderSession) -> int:
     arguments, files = session.arguments, session.files
     builder = RingBuilder.create(arguments.part_power, arguments.replicas, arguments.min_part_hours)
-    if files.builder.exists():
+    if presence.exists(files.builder):
         raise RingBuilderCommandError(f"{files.builder} exists already")
     files.save(builder)
     files.back_up(files.builder)
@@ -301,7 +302,7 @@ def _write_ring(session: RingBuilderSession) -> int:
 
 def _write_builder(session: RingBuilderSession) -> int:
     files = session.files
-    if files.builder.exists():
+    if presence.exists(files.builder):
         raise RingBuilderCommandError(
             f"{files.builder} exists already; it is not overwritten, because a ring has less information "
             "than its builder"

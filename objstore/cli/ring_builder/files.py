@@ -14,6 +14,7 @@ from objstore.ring.builder.file import load_builder, save_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import RingFileError, load, save
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _LOCK_TIMEOUT_S = 15.0
@@ -70,7 +71,7 @@ class RingFiles:
 
     def ring_state(self, builder: RingBuilder) -> str:
         """Compares the ring file with the builder and returns "up-to-date", "obsolete", "not found" or "unreadable"."""
-        if not self.ring.exists():
+        if not presence.exists(self.ring):
             return "not found"
         try:
             version = load(self.ring).version

@@ -24,6 +24,7 @@ from objstore.db.container.generations import COPIED, MARKER
 from objstore.db.location import epoch_of
 from objstore.db.maintenance.snapshot import NotADatabase, Row, Snapshot, read_snapshot
 from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.runtime.disk import presence
 from objstore.wire.shard_range import ShardState
 
 DEFAULT_SWIFT_DIR = Path("/etc/swift")
@@ -150,7 +151,7 @@ def _run(kind: str, arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _locate(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only: bool) -> DatabaseFileInfo:
     """Adds the ring location to a snapshot. An explicit swift_dir must be usable, but /etc/swift may be missing."""
-    if is_stat_only or (swift_dir is None and not (DEFAULT_SWIFT_DIR / "swift.conf").exists()):
+    if is_stat_only or (swift_dir is None and not presence.exists(DEFAULT_SWIFT_DIR / "swift.conf")):
         return DatabaseFileInfo(path, snapshot, None, None, ())
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
     ring_file = swift_dir / f"{snapshot.kind}.ring.gz"

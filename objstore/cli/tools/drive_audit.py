@@ -23,6 +23,7 @@ from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.config.drive_audit import DriveAuditSettings, load_drive_audit
 from objstore.daemon import recon
+from objstore.runtime.disk import presence
 from objstore.runtime.host import procfs
 from objstore.runtime.host.kernel_log import recent_lines
 
@@ -127,7 +128,7 @@ def evaluate_drives(
     counts: Mapping[str, int],
     limit: int,
     unmount: Callable[[str], str] | None,
-    is_part_of: Callable[[str, str], bool] = lambda part, disk: (_BLOCK / disk / part).is_dir(),
+    is_part_of: Callable[[str, str], bool] = lambda part, disk: presence.is_dir(_BLOCK / disk / part),
 ) -> list[str]:
     """Records the error counts in `disks`, unmounts the bad drives, and returns the problems that occurred.
 

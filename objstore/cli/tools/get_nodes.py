@@ -26,6 +26,7 @@ from objstore.core.hashing import partition_of, suffix_of
 from objstore.core.names import quoted
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import ReplicaLocation, Ring
+from objstore.runtime.disk import presence
 from objstore.storage import inspection
 from objstore.wire.request import of_policy
 
@@ -158,7 +159,7 @@ def _ring_file(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
         if not arguments.words:
             raise CommandError("specify a ring file, or a policy with -P; see --help", code=USAGE)
         ring = Path(arguments.words[0])
-        if not ring.name.endswith(".ring.gz") and not ring.exists():
+        if not ring.name.endswith(".ring.gz") and not presence.exists(ring):
             raise CommandError(
                 f"{ring}: expected a ring file first, such as {DEFAULT_SWIFT_DIR}/object.ring.gz, or a policy with -P",
                 code=USAGE,

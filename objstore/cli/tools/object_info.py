@@ -14,7 +14,6 @@ from __future__ import annotations
 import argparse
 import hashlib
 import json
-import os
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -30,6 +29,7 @@ from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.object.passes.audit.archive import ArchiveChecker
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.runtime.checksum import EMPTY, crc32c, crc_text
+from objstore.runtime.disk import presence
 from objstore.storage.engine import CRC_HEADER
 from objstore.storage.fragments import fragment_in
 from objstore.storage.inspection import packed_records_at, read_file
@@ -114,12 +114,12 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _writes(path: Path) -> dict[Path, PackedRecord | None]:
     """Returns the files and records that a path names, the oldest first. Raises DamagedObject or OSError."""
-    if os.path.isfile(path):
+    if presence.is_file(path):
         return {path: None}
     records = {path / record.name: record for record in packed_records_at(path) if not record.name.endswith(DURABLE)}
-    if not records and not path.is_dir():
+    if not records and not presence.is_dir(path):
         return {path: next((each for each in packed_records_at(path.parent) if each.name == path.name), None)}
-    files = [each for each in path.glob("[!.]*") if each.is_file() and each.suffix != DURABLE]
+    files = [each for each in path.glob("[!.]*") if presence.is_file(each) and each.suffix != DURABLE]
     if not records and not files:
         raise DamagedObject("the directory holds no object; expected the hash directory of an object")
     return {each: records.get(each) for each in sorted({*files, *records})}
@@ -192,7 +192,7 @@ def _damage(stored: StoredFile, digest: str, crc: int | None) -> list[str]:
 
 def _place(stored: StoredFile, swift_dir: Path | None) -> tuple[dict[str, object], list[str]]:
     """Returns where the file belongs, and the problems with its actual location. Both are empty without swift.conf."""
-    if swift_dir is None and not (DEFAULT_SWIFT_DIR / "swift.conf").exists():
+    if swift_dir is None and not presence.exists(DEFAULT_SWIFT_DIR / "swift.conf"):
         return {}, []
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
     digest = load_cluster(swift_dir).secrets.digest(*stored.name.split("/", 3)[1:])

@@ -25,6 +25,7 @@ from objstore.client.transfer.server_copy import ServerCopier
 from objstore.client.transfer.upload import Uploader, UploadOptions
 from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob, Workers
 from objstore.http.status import HTTPStatus
+from objstore.runtime.disk import presence
 
 Jobs = Iterator[TransferJob | JobResult]
 _DIRECTORY_TYPES = ("application/directory", "application/x-directory")
@@ -73,12 +74,12 @@ class CopyPlanner:
         return (job for stream in streams for job in stream)
 
     def _check(self, source: str, place: RemoteLocation | None, to: RemoteLocation | None) -> None:
-        is_tree = os.path.isdir(source) if place is None else place.is_directory
+        is_tree = presence.is_dir(source) if place is None else place.is_directory
         if is_tree and not self._options.is_recursive:
             raise ClientError(f"{source}: is a directory; copy it with -r")
         if self._options.at and not (place and place.container):
             raise ClientError(f"{source}: only a bucket or its objects can be copied as of an earlier time")
-        if place is None and not os.path.exists(source):
+        if place is None and not presence.exists(source):
             raise ClientError(f"{source}: no such file or directory")
         if place is not None and to is not None and self._options.is_recursive:
             if not place.container:
@@ -100,7 +101,7 @@ class CopyPlanner:
 
     def _uploads(self, source: str, to: RemoteLocation, is_one: bool) -> Jobs:
         name = os.path.basename(os.path.abspath(source))
-        if not os.path.isdir(source):
+        if not presence.is_dir(source):
             found = file_at(source, name)
             if isinstance(found, ExcludedFile):
                 yield _left_out(found)
@@ -140,7 +141,7 @@ class CopyPlanner:
                     RemoteLocation(row.name), DownloadDirectory(destination), f"{row.name}/"
                 )
             return
-        is_inside = not is_one or destination.endswith("/") or os.path.isdir(destination)
+        is_inside = not is_one or destination.endswith("/") or presence.is_dir(destination)
         if self._options.is_recursive:
             above = "" if is_one else f"{_last_part(place)}/"
             is_any = False

@@ -19,6 +19,7 @@ from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 POLL_S = 0.4
@@ -49,7 +50,7 @@ def cluster_page(records: NodeRecords, query: RecordQuery) -> RecordPage:
 
 
 def _calls(records: NodeRecords, query: RecordQuery, timeout_s: float) -> dict[str, Callable[[], RecordPage]]:
-    if not (records.swift_dir / MEMBERS_FILE).exists():
+    if not presence.exists(records.swift_dir / MEMBERS_FILE):
         name = records.node_name()
         return {name: partial(node_page, records, name, query)}
     membership, _ = own_membership(records.swift_dir, Fs())

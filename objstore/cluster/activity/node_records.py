@@ -23,6 +23,7 @@ from tempfile import NamedTemporaryFile
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
 from objstore.config.cluster import RecordingSettings
 from objstore.core.errors import DomainError
+from objstore.runtime.disk import presence
 from objstore.runtime.telemetry.line_spool import LineSpool, append_whole
 
 WATCH_S = 15.0
@@ -53,7 +54,7 @@ class NodeRecords:
 
     def node_name(self) -> str:
         """Returns the node's name in the members file, or else its host name. It does not raise."""
-        if (self.swift_dir / MEMBERS_FILE).exists():
+        if presence.exists(self.swift_dir / MEMBERS_FILE):
             # These imports are deferred, because they load the whole agent protocol.
             from objstore.cluster.agent.service import own_membership
             from objstore.runtime.disk.fs import Fs
@@ -79,7 +80,7 @@ class NodeRecords:
 
     def append_to_spool(self, lines: bytes) -> None:
         for target in self.settings.audit_targets:
-            if not self.cursor_file(target).exists():  # A new target begins with these lines.
+            if not presence.exists(self.cursor_file(target)):  # A new target begins with these lines.
                 self.spool.create()
                 with NamedTemporaryFile("w", dir=self.spool.directory) as draft, suppress(FileExistsError):
                     print(self.spool.end(), file=draft, flush=True)

@@ -31,6 +31,7 @@ from objstore.core.errors import DomainError
 from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_safe_name
 
 DRIVES_MAX = 1000
@@ -210,7 +211,7 @@ class NodeAdmission:
         servers = {(node.ip, node.ports[kind]) for kind in STORAGE_KINDS}
         present = {
             device.device
-            for path in self._directory.etc.glob("*.ring.gz")
+            for path in presence.matching(self._directory.etc, "*.ring.gz")
             for device in load(path).devices
             if device is not None and (device.ip, device.port) in servers
         }

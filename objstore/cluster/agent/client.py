@@ -34,6 +34,7 @@ from objstore.cluster.state.ring_pack import BYTES_MAX, unpacked
 from objstore.cluster.strict_json import Fields
 from objstore.cluster.trust.channel import AgentPeer, ChannelError
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _LOGS_MAX = 128 << 20
@@ -193,4 +194,4 @@ def connect(directory: ClusterDirectory) -> CoordinatorClient:
 
 def is_multi_node(directory: ClusterDirectory) -> bool:
     """Returns whether a directory is one node of a cluster whose rings are changed by the coordinator's agent."""
-    return directory.members_file.exists()
+    return presence.exists(directory.members_file)

@@ -34,6 +34,7 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.channel import AgentPeer, ChannelError
 from objstore.core.errors import DomainError
 from objstore.ring.builder.file import load_builder
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 TAKEN_OVER_JUMP = 1_000_000
@@ -81,7 +82,11 @@ class Succession:
             self._coordinator.rings()
             members = self._membership.change(lambda now: now.with_coordinator(to))
             _log.info("handed the coordinator role over to node=%s term=%d", members.holding.name, members.term)
-        files = [*self._etc.glob(f"*{BUILDER_SUFFIX}"), *self._etc.glob("*.ring.gz"), self._etc / FILE_NAME]
+        files = [
+            *presence.matching(self._etc, f"*{BUILDER_SUFFIX}"),
+            *presence.matching(self._etc, "*.ring.gz"),
+            self._etc / FILE_NAME,
+        ]
         content = {path.name: base64.b64encode(path.read_bytes()).decode() for path in sorted(files)}
         return json.dumps({"members": members.to_json().decode(), "files": content}).encode()
 

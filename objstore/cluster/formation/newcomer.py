@@ -37,6 +37,7 @@ from objstore.cluster.trust.cluster_key import parse as parse_key
 from objstore.core.errors import DomainError
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 PROVISIONAL = ".peer"
@@ -66,7 +67,7 @@ class NewcomerPlan:
 def provisional_identity(directory: ClusterDirectory, fs: Fs) -> Certificate:
     """Returns the certificate in DIR/.peer, which is created if necessary. Raises OSError or CertificateError."""
     folder = directory.root / PROVISIONAL
-    if not folder.is_dir():
+    if not presence.is_dir(folder):
         draft = folder.with_name(f"{PROVISIONAL}.new")
         shutil.rmtree(draft, ignore_errors=True)
         draft.mkdir(mode=0o700)
@@ -80,7 +81,7 @@ def provisional_identity(directory: ClusterDirectory, fs: Fs) -> Certificate:
 def discard_provisional_identity(directory: ClusterDirectory, fs: Fs) -> None:
     """Removes DIR/.peer. This must be durable before the node stores data: if DIR/etc is lost later, the node must not
     pass for a founding member that has never acknowledged a write. Raises OSError."""
-    if (directory.root / PROVISIONAL).exists():
+    if presence.exists(directory.root / PROVISIONAL):
         shutil.rmtree(directory.root / PROVISIONAL)
         fs.sync_directory(str(directory.root))
 
@@ -146,9 +147,9 @@ class Newcomer:
         if known is None or known.fingerprint != self._identity.fingerprint:
             self._fs.replace_file(str(late), b"")
         node, members = steps.admitted(replaces=known.fingerprint if known else "")
-        steps.write_files(node, members, steps.coordinator_rings(), is_stale=late.exists())
+        steps.write_files(node, members, steps.coordinator_rings(), is_stale=presence.exists(late))
         steps.commit()
-        if not late.exists():
+        if not presence.exists(late):
             return f"joined the new cluster as node {node.name}"
         return f"{'rejoined' if known else 'joined'} the cluster as node {node.name}; replication will fill its drives"
 

@@ -39,6 +39,7 @@ from objstore.consistency.sync_state import share_records
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import load
 from objstore.ring.local import devices_of_server
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address
 
@@ -130,7 +131,7 @@ def weight_by_size(directory: ClusterDirectory) -> int:
         for device in devices_of_server(ring, server.address)
         if device.weight > 0
     }
-    present = [path for path in weights if path.is_dir()]
+    present = [path for path in weights if presence.is_usable_dir(path)]
     if not present:
         raise ChangeRefused(f"no drive is available; see: objstore status --cluster {directory.root}")
     per_weight = sum(drive_weights.in_order(present)) / sum(weights[path] for path in present)
@@ -147,7 +148,7 @@ def commit_opening(directory: ClusterDirectory, opening: Opening, fs: Fs) -> Non
 def finish_opening(directory: ClusterDirectory, fs: Fs) -> None:
     """Carries out the committed opening, if there is one. Raises ChangeRefused, ConfigError, DomainError or OSError."""
     path = directory.etc / FILE_NAME
-    if not os.path.exists(path):
+    if not presence.exists(path):
         return
     opening = _opening_of(Fields.parse(path.read_bytes(), str(path)))
     _configure_servers(directory, opening, fs)
@@ -185,7 +186,7 @@ def _merged_drives(directory: ClusterDirectory, servers: list[ServerFile]) -> It
         own |= {path.name: path for path in drive_paths(server)} if places_of(server).current.own_names else {}
     taken, caches = paths.pop(servers[0].node), recon_directories(directory)
     names = (f"d{number}" for number in count(1))
-    free = (name for name in names if name not in taken and not os.path.lexists(servers[0].devices / name))
+    free = (name for name in names if name not in taken and not presence.lexists(servers[0].devices / name))
     for node, drives in paths.items():
         for name, path in sorted(drives.items()):
             places = _within(directory, path), _within(directory, caches[node])
@@ -244,13 +245,13 @@ def _retire_nodes(directory: ClusterDirectory, opening: Opening, fs: Fs) -> None
     for node in set(directory.node_names()) - {opening.node}:
         folder = directory.etc / node
         fs.make_directories(str(folder / MERGED))
-        for file in list(folder.glob("*-server.conf*")):
+        for file in list(presence.matching(folder, "*-server.conf*")):
             fs.rename_durable(str(file), str(folder / MERGED / file.name))
         fs.sync_directory(str(folder))
 
 
 def _write_membership(directory: ClusterDirectory, opening: Opening, fs: Fs) -> None:
-    if directory.members_file.exists():
+    if presence.exists(directory.members_file):
         return
     identity = certificate.new()
     fs.replace_file(str(directory.etc / certificate.KEY_FILE), identity.key, 0o600)

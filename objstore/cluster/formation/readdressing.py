@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import io
 import json
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import partial
@@ -40,6 +39,7 @@ from objstore.config.inifile import DEFAULT
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import read as read_ring
 from objstore.ring.model import Device, Ring
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, format_address
 
@@ -91,7 +91,7 @@ def commit_readdressing(directory: ClusterDirectory, plan: Readdressing, fs: Fs)
 def finish_readdressing(directory: ClusterDirectory, fs: Fs) -> None:
     """Carries out the committed change, if there is one. Raises ChangeRefused, ConfigError, DomainError or OSError."""
     path = directory.etc / ADDRESSES_FILE
-    if not os.path.exists(path):
+    if not presence.exists(path):
         return
     plan = _plan_of(Fields.parse(path.read_bytes(), str(path)))
     membership, _ = own_membership(directory.etc, fs)

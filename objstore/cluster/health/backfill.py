@@ -25,7 +25,7 @@ from objstore.ring.lookup import partitions_of
 from objstore.ring.model import Device, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
-from objstore.runtime.disk import failed_drives
+from objstore.runtime.disk import failed_drives, presence
 from objstore.runtime.disk.damage_census import marked_hashes
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_layout import is_record_due
@@ -225,7 +225,7 @@ class NodeDriveMonitor:
                     yield device.device
 
     def _rings_in(self, swift_dir: Path) -> Mapping[str, Ring]:
-        paths = sorted(swift_dir.glob(f"*{RING_SUFFIX}"))
+        paths = presence.matching(swift_dir, f"*{RING_SUFFIX}")
         return {
             path.name.removesuffix(RING_SUFFIX): self._rings.setdefault(path, ReloadingRing(path, interval_s=0)).current
             for path in paths

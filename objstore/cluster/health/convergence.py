@@ -45,6 +45,7 @@ from objstore.daemon.pass_ import UNDELIVERED
 from objstore.ring.formats.ring_file import RingFileError, load_shared
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _WORKERS_MAX = 1000
@@ -113,7 +114,7 @@ class Convergence:
     def _has_foreign_servers(self) -> bool:
         found = members.read(self.directory.etc)
         known = {each.address for each in scan_servers(self.directory)} if found is None else found.server_addresses()
-        rings = map(load_shared, self.directory.etc.glob(f"*{RING_SUFFIX}"))
+        rings = map(load_shared, presence.matching(self.directory.etc, f"*{RING_SUFFIX}"))
         return any((each.ip, each.port) not in known for ring in rings for each in ring.devices if each is not None)
 
 

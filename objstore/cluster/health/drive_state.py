@@ -19,6 +19,7 @@ from objstore.core.policy import FILE_ENGINE
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.daemon.audit_record import verification_of
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.bad_blocks import beginning_around
 from objstore.runtime.disk.damage_census import marked_hashes
 from objstore.runtime.disk.devices import is_mounted, lacks_inodes
@@ -35,8 +36,8 @@ def inspect_drive(node: str, path: Path, mount_check: bool, *, may_estimate: boo
 
     may_estimate: Whether the number of partitions may overlook recent writes, which makes the call faster.
     """
-    if not path.is_dir():
-        where = os.readlink(path) if os.path.islink(path) else os.path.normpath(path)
+    if not presence.is_usable_dir(path):
+        where = os.readlink(path) if presence.is_symlink(path) else os.path.normpath(path)
         return DriveSnapshot(node, path.name, f"missing: {where} does not exist")
     if mount_check and not is_mounted(path):
         return DriveSnapshot(node, path.name, f"unmounted: nothing is mounted at {os.path.normpath(path)}")

@@ -24,6 +24,7 @@ from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.ring.identity.drive_label import read_labels
 from objstore.ring.policy_rings import ring_mismatch
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.disk import presence
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import expendable
 from objstore.wire.identity import cluster_id
@@ -49,7 +50,7 @@ def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
         mine = {server.address for server in servers if server.role == role}
         # A policy with drives of its own need not have any on this node.
         if mine and not mine & known and not group_of(ring.devices):
-            is_member = (cluster.swift_dir / MEMBERS_FILE).exists()
+            is_member = presence.exists(cluster.swift_dir / MEMBERS_FILE)
             yield (
                 f"{path}: this is the ring of another cluster: none of its devices has the address of a local {role} "
                 f"({_some(mine)}); its addresses are {_some(known)}"

@@ -19,6 +19,7 @@ from objstore.http.client.peer_identity import ClusterIdentity, calling_as
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.drive_label import node_of_copy
 from objstore.ring.identity.places import LivePlaces
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.drive_guards import guarding
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.lost_attributes import stripped_file
@@ -61,7 +62,7 @@ def drive_paths(server: ServerFile) -> list[Path]:
     names = places_of(server).current.own_names
     if names:
         return [server.devices / name for name in sorted(names)]
-    return sorted(path for path in server.devices.glob("*") if path.is_dir())
+    return sorted(path for path in server.devices.glob("*") if presence.is_usable_dir(path))
 
 
 def inspecting_guards(servers: Iterable[ServerFile]) -> list[DriveGuard]:
@@ -80,7 +81,7 @@ def drive_problem(guards: Iterable[DriveGuard], name: str) -> str:
 
 def identity_of(cluster: Cluster) -> ClusterIdentity:
     """Raises ConfigError if the cluster's traffic needs a key that cannot be read, or if addresses are changing."""
-    if (pending := cluster.swift_dir / ADDRESSES_FILE).exists():
+    if presence.exists(pending := cluster.swift_dir / ADDRESSES_FILE):
         hint = "it was interrupted; repeat objstore node address"
         raise ConfigError([ConfigProblem(str(pending), "", "", "", "the change of addresses to be complete", hint)])
     identity = ClusterIdentity.of(cluster.secrets, cluster.swift_dir, LiveTraffic(cluster.swift_dir).open())

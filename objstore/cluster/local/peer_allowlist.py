@@ -27,6 +27,7 @@ from objstore.config.server import ADMIT_ALL, CLIENT_FACING_ROLES, Network
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.disk import presence
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address
 
@@ -136,8 +137,8 @@ class PeerAllowlist:
             self._is_reloading = False
 
     def _read_changed(self) -> None:
-        sources = [*self._swift_dir.glob(f"*{RING_SUFFIX}"), self._swift_dir / members.FILE_NAME]
-        present = {path.name: path for path in sources if path.exists()}
+        sources = [*presence.matching(self._swift_dir, f"*{RING_SUFFIX}"), self._swift_dir / members.FILE_NAME]
+        present = {path.name: path for path in sources if presence.exists(path)}
         for name, path in present.items():
             signature = _signature(path)
             if signature is None or signature == self._signatures.get(name):
@@ -213,7 +214,9 @@ def foreign_hosts(swift_dir: Path, known: Iterable[Address]) -> set[str]:
 
     Raises RingFileError.
     """
-    devices = [device for path in swift_dir.glob(f"*{RING_SUFFIX}") for device in load(path).devices if device]
+    devices = [
+        device for path in presence.matching(swift_dir, f"*{RING_SUFFIX}") for device in load(path).devices if device
+    ]
     addresses = set(known)
     everywhere = {port for host, port in addresses if host in ("0.0.0.0", "::")}
     if everywhere:

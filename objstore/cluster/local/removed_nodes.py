@@ -11,6 +11,7 @@ from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address
 
@@ -19,7 +20,7 @@ _TEXT = b"This node was removed from the rings and is not started. `objstore dri
 
 
 def is_marked(directory: ClusterDirectory, node: str) -> bool:
-    return _mark_of(directory, node).exists()
+    return presence.exists(_mark_of(directory, node))
 
 
 def mark(directory: ClusterDirectory, node: str, fs: Fs) -> None:
@@ -35,7 +36,7 @@ def unmark(directory: ClusterDirectory, node: str, fs: Fs) -> None:
 def ring_addresses(directory: ClusterDirectory) -> set[Address] | None:
     """Returns the addresses of all devices in all rings, or None if a ring cannot be read."""
     try:
-        rings = [load(path) for path in directory.etc.glob("*.ring.gz")]
+        rings = [load(path) for path in presence.matching(directory.etc, "*.ring.gz")]
     except RingFileError:
         return None
     return {(device.ip, device.port) for ring in rings for device in ring.devices if device is not None}

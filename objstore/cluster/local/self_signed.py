@@ -28,6 +28,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.server_certificate import certificate_names, is_ip_address
@@ -74,7 +75,7 @@ class SelfSignedFiles:
 
     def is_used_as(self, cert_file: str) -> bool:
         """Returns whether a cert_file setting names this certificate, and not one that the operator has put there."""
-        return Path(cert_file).resolve() == self.certificate.resolve() and self.names.exists()
+        return Path(cert_file).resolve() == self.certificate.resolve() and presence.exists(self.names)
 
 
 def normalized_name(text: str) -> str:
@@ -90,7 +91,7 @@ def normalized_name(text: str) -> str:
 def set_names(files: SelfSignedFiles, names: Sequence[str] | None, fs: Fs) -> None:
     """Stores the additional names, or keeps the stored ones if `names` is None. Raises OSError."""
     files.directory.mkdir(exist_ok=True)
-    if names is not None or not files.names.exists():
+    if names is not None or not presence.exists(files.names):
         fs.replace_file(str(files.names), "".join(f"{name}\n" for name in names or ()).encode())
 
 

@@ -21,6 +21,7 @@ from objstore.config.report import check
 from objstore.config.server import ROLE_PORTS, ServerSettings
 from objstore.config.settings import SettingProblem
 from objstore.core.addresses import is_loopback
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import NO_RESERVE, Reserve
 
 PROXY_NODE = "-"
@@ -190,7 +191,7 @@ def _files(directory: ClusterDirectory, with_removed: bool) -> Iterator[tuple[Pa
             yield directory.server_conf(node, kind), f"{kind}-server", node
     if directory.has_proxy:
         yield directory.proxy_conf, "proxy-server", PROXY_NODE
-    if directory.console_conf.exists():
+    if presence.exists(directory.console_conf):
         yield directory.console_conf, "console", PROXY_NODE
 
 
@@ -214,7 +215,7 @@ def _tls_problems(ini: IniFile, settings: ServerSettings) -> Iterator[ConfigProb
         value = getattr(settings, key)
         if getattr(settings, other) and not value:
             yield ConfigProblem(str(ini.path), DEFAULT, key, "", f"a file, because {other} is set")
-        elif value and not Path(value).is_file():
+        elif value and not presence.is_file(Path(value)):
             yield ConfigProblem(str(ini.path), DEFAULT, key, value, "an existing PEM file")
 
 

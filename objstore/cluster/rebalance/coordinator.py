@@ -52,6 +52,7 @@ from objstore.core.policy import Policies
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.model import Move, Ring
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 LOCK_TIMEOUT_S = 15.0
@@ -231,7 +232,7 @@ class RingCoordinator:
         with self._opened() as manifest:
             if foreign := self._foreign(manifest):
                 raise ForeignRing(foreign)
-            if self._store.ring_path(name).exists():
+            if presence.exists(self._store.ring_path(name)):
                 raise ChangeRefused(f"{self._store.ring_path(name)} exists already")
             self._install_beside({name: builder}, manifest)
 
@@ -481,7 +482,7 @@ class RingCoordinator:
     def _policies(self) -> Policies:
         """Raises ConfigError. A directory that has only rings counts as replicated."""
         etc = self._store.etc
-        return load_cluster(etc).policies if (etc / FILE_NAME).exists() else Policies.single()
+        return load_cluster(etc).policies if presence.exists(etc / FILE_NAME) else Policies.single()
 
     def _now_s(self) -> int:
         return self._clock.now().ticks // _TICKS_PER_S

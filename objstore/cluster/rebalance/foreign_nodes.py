@@ -21,6 +21,7 @@ from objstore.cluster.fan_out import ParallelCaller, call_each
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import load_shared
+from objstore.runtime.disk import presence
 from objstore.runtime.net.listen import Address
 
 REQUEST_TIMEOUT_S = 3.0
@@ -67,7 +68,7 @@ class ForeignNodes:
         """Returns the ring digests that each foreign server should have."""
         if self._found[0] != version:
             found: dict[Address, dict[str, str]] = {}
-            for path in self._etc.glob(f"*{RING_SUFFIX}"):
+            for path in presence.matching(self._etc, f"*{RING_SUFFIX}"):
                 digest = hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest()
                 for device in load_shared(path).devices:
                     if device is not None and (device.ip, device.port) not in known:

@@ -33,6 +33,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.ring.identity.drive_label import DriveLabel, remove_labels
 from objstore.ring.identity.places import Places
 from objstore.ring.model import Ring
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_mounted, is_safe_name
 from objstore.runtime.disk.features import OF_NEW_PLACES
 from objstore.runtime.disk.fs import Fs
@@ -103,9 +104,9 @@ class LocalDrives:
             raise ChangeRefused(f"{self.node}/{drive} is already in the rings; choose another drive")
         if server.settings.mount_check and not is_mounted(path):
             raise DriveError(f"{path}: nothing is mounted there; mount the drive first")
-        if path.is_symlink() and path not in linked_drives.links(self.directory):
+        if presence.is_symlink(path) and path not in linked_drives.links(self.directory):
             raise DriveError(f"{path}: is a symbolic link, which rsync does not follow; mount the drive there")
-        if not path.parent.is_dir() and self.directory.nodes not in path.parents:
+        if not presence.is_dir(path.parent) and self.directory.nodes not in path.parents:
             raise DriveError(f"{path.parent}: the directory does not exist; create it, or mount the drive at {path}")
         cluster = load_cluster(server.swift_dir)
         try:
@@ -140,7 +141,7 @@ class LocalDrives:
         return [each for each in scan_servers(self.directory, with_removed=True) if each.node == self.node]
 
     def _rings(self) -> Mapping[str, Ring]:
-        paths = sorted(self.directory.etc.glob(f"*{RING_SUFFIX}"))
+        paths = presence.matching(self.directory.etc, f"*{RING_SUFFIX}")
         return {path.name.removesuffix(RING_SUFFIX): load(path) for path in paths}
 
 

@@ -19,6 +19,7 @@ from objstore.cluster.state.membership import Membership
 from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RING_SUFFIX, RingSet
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.disk import presence
 
 
 class MemberChanges:
@@ -58,7 +59,9 @@ class MemberChanges:
 
     def _is_without_drives(self, change: Change) -> bool:
         node: NodeAddress | None = getattr(change, "node", None)
-        rings = {path.name.removesuffix(RING_SUFFIX): load(path) for path in self._etc.glob(f"*{RING_SUFFIX}")}
+        rings = {
+            path.name.removesuffix(RING_SUFFIX): load(path) for path in presence.matching(self._etc, f"*{RING_SUFFIX}")
+        }
         return node is not None and not any(
             devices_of(ring, name.partition("-")[0], node) for name, ring in rings.items()
         )

@@ -27,6 +27,7 @@ from objstore.core.policy import LEGACY_NAME, POLICY_NAME, Policies, Policy, pol
 from objstore.ring.formats.ring_file import load
 from objstore.ring.groups import group_of
 from objstore.ring.model import Device, Ring
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 
@@ -115,4 +116,4 @@ def weighted_devices(ring: Ring) -> Sequence[Device]:
 def _free_index(etc: Path, known: Policies) -> int:
     """Returns the next index. A ring without a policy may belong to data on the drives, so its index is skipped."""
     later = count(max(policy.index for policy in known) + 1)
-    return next(index for index in later if not any(etc.glob(f"{policy_directory('object', index)}.*")))
+    return next(index for index in later if not any(presence.matching(etc, f"{policy_directory('object', index)}.*")))

@@ -34,6 +34,7 @@ from objstore.ring.builder.state import TWO_BYTE_IDS, RingBuilder
 from objstore.ring.formats.ring_file import RingFileError, load, written
 from objstore.ring.model import Device, Move, Ring
 from objstore.ring.moves import moves_between
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _NEXT = ".rings.next"
@@ -108,7 +109,7 @@ class RingStore:
         The builder's devices may have changed since, but at least one must match, because a ring of other servers can
         have the same table. Raises RingFileError or BuilderFileError.
         """
-        if not self.builder_path(name).exists():
+        if not presence.exists(self.builder_path(name)):
             return False
         ring, builder = self.ring(name), self.builder(name)
         is_newer = ring.version is not None and ring.version > builder.version
@@ -117,10 +118,10 @@ class RingStore:
 
     def _is_known(self, name: str, known: Mapping[str, str], digests: Mapping[str, str]) -> bool:
         file = f"{name}{RING_SUFFIX}"
-        return self.builder_path(name).exists() and known.get(file) == digests[file]
+        return presence.exists(self.builder_path(name)) and known.get(file) == digests[file]
 
     def _names(self, suffix: str) -> list[str]:
-        names = sorted(path.name.removesuffix(suffix) for path in self.etc.glob(f"*{suffix}"))
+        names = sorted(path.name.removesuffix(suffix) for path in presence.matching(self.etc, f"*{suffix}"))
         return [name for name in names if is_ring_name(name + RING_SUFFIX)]
 
     def _digests(self, suffix: str) -> dict[str, str]:
@@ -211,7 +212,7 @@ class RingStore:
     @property
     def is_interrupted(self) -> bool:
         """Whether a change has been committed but not yet moved into place."""
-        return (self.etc / _PENDING).is_dir()
+        return presence.is_dir(self.etc / _PENDING)
 
     def recover(self) -> None:
         """Completes or discards a change that a crash interrupted. Call this before reading anything else."""
@@ -226,7 +227,7 @@ class RingStore:
         """
         known = read_manifest(self.etc, self._fs) or RingManifest()
         for name in builders:
-            if self.builder_path(name).exists():
+            if presence.exists(self.builder_path(name)):
                 copy = self.etc / _BACKUPS / f"{now_s}.{name}{BUILDER_SUFFIX}"
                 self._fs.make_directories(str(copy.parent))
                 self._fs.replace_file(str(copy), self.builder_path(name).read_bytes())
@@ -238,7 +239,7 @@ class RingStore:
 
     def _without_ring(self) -> dict[str, RingBuilder]:
         """Returns the builders that have been rebalanced but have no ring file."""
-        names = [name for name in self.builder_names() if not self.ring_path(name).exists()]
+        names = [name for name in self.builder_names() if not presence.exists(self.ring_path(name))]
         return {name: builder for name in names if (builder := self.builder(name)).rows is not None}
 
     def _write(self, directory: Path, name: str, ring: Ring) -> None:
@@ -259,7 +260,7 @@ class RingStore:
         self._remove(pending)
 
     def _remove(self, directory: Path) -> None:
-        if directory.is_dir():
+        if presence.is_dir(directory):
             for name in os.listdir(directory):
                 self._fs.unlink(str(directory / name))
             self._fs.remove_directory(str(directory))

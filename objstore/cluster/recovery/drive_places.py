@@ -24,6 +24,7 @@ from objstore.cluster.setup.ini_defaults import set_defaults
 from objstore.cluster.setup.linked_drives import record_absence
 from objstore.cluster.state import members
 from objstore.config.cluster import load_cluster
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.identity import cluster_id
@@ -83,9 +84,9 @@ def remember_links(directory: ClusterDirectory, nodes: Sequence[NodePlaces], fs:
     """Brings drives.json up to date. The entry of a link that has vanished is kept. Raises OSError."""
     known, links = _remembered(directory), {}
     for key, link in _links(directory, nodes):
-        if link.is_symlink():
+        if presence.is_symlink(link):
             links[key] = os.readlink(link)
-        elif key in known and not os.path.lexists(link):
+        elif key in known and not presence.lexists(link):
             links[key] = known[key]
     if links != known:
         fs.replace_file(str(directory.etc / LINKS_FILE), (json.dumps(links, indent=1) + "\n").encode())
@@ -95,7 +96,7 @@ def restore_links(directory: ClusterDirectory, nodes: Sequence[NodePlaces], fs: 
     """Creates the missing links of drives.json, and with `replaces` also those that differ. Raises OSError."""
     known = _remembered(directory)
     for key, link in _links(directory, nodes):
-        if key in known and (not os.path.lexists(link) or (replaces and link.is_symlink())):
+        if key in known and (not presence.lexists(link) or (replaces and presence.is_symlink(link))):
             _link(link, known[key], fs)
 
 
@@ -131,7 +132,7 @@ def place_drives(
         moved = {name: each for name, each in named.items() if name not in present or present[name].data != each.data}
         absent = [name for name in node.drives if name not in present and name not in moved]
         # The directory has been lost if its drives have labels but it has no cache.
-        if (present or moved) and not recon_directories(directory)[node.name].is_dir():
+        if (present or moved) and not presence.is_dir(recon_directories(directory)[node.name]):
             for name in absent:
                 record_absence(directory, node.name, name, fs)
             if len(nodes) == 1:
@@ -214,7 +215,7 @@ def _shown(drive: FoundDrive) -> Path:
 
 def _link(link: Path, target: str, fs: Fs) -> None:
     fs.make_directories(str(link.parent))
-    if not link.is_symlink() and link.is_dir() and not fs.remove_directory(str(link)):
+    if not presence.is_symlink(link) and presence.is_usable_dir(link) and not fs.remove_directory(str(link)):
         raise DriveError(f"{link}: is a directory with files, but the drive is at {target}; move the directory away")
     fs.replace_symlink(target, str(link))
     fs.sync_directory(str(link.parent))

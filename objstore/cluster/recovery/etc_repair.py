@@ -21,6 +21,7 @@ from objstore.cluster.recovery.sealed_copy import SealedCopy, SealingSecret, Unu
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.runtime.concurrency.timed_calls import call_on_drives
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
 
@@ -96,7 +97,7 @@ def _copy_on(drive: Path) -> SealedCopy | None:
 def _keep(path: Path, target: Path) -> bool:
     """Copies what can be read of a damaged file, in case it was an edit after all. Returns whether it did."""
     try:
-        if not path.exists():
+        if not presence.exists(path):
             return False
         target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         target.touch(0o600)

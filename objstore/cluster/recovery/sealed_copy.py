@@ -28,6 +28,7 @@ from cryptography.hazmat.primitives.keywrap import InvalidUnwrap, aes_key_unwrap
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.core.errors import DomainError
 from objstore.ring.identity.drive_label import COPY_PATH
+from objstore.runtime.disk import presence
 
 BYTES_MAX = 256 << 20
 _MAGIC, _VERSION = b"objstore-configuration", b"1"
@@ -143,7 +144,7 @@ def parse_copy(data: bytes) -> SealedCopy:
 
 def read_copy(drive: Path) -> SealedCopy | None:
     """Returns the copy on a drive, or None if it has none. Raises UnusableCopy or OSError."""
-    if not (drive / COPY_PATH).is_file():
+    if not presence.is_file(drive / COPY_PATH):
         return None
     with open(drive / COPY_PATH, "rb") as file:
         return parse_copy(file.read(min(os.fstat(file.fileno()).st_size, BYTES_MAX)))

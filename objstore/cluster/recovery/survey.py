@@ -13,6 +13,7 @@ from objstore.cluster.recovery.sealed_copy import CopyHeader, LaterFormat, Unusa
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.process import expendable
@@ -65,9 +66,9 @@ def _inspect(path: Path) -> FoundDrive:
     found = FoundDrive(os.path.realpath(path))
     try:
         data = Path(found.data)
-        if (data / LINKED_DATA).is_dir() and not (data / LABELS).is_dir():
+        if presence.is_usable_dir(data / LINKED_DATA) and not presence.is_usable_dir(data / LABELS):
             data /= LINKED_DATA
-        found = FoundDrive(str(data), exists=data.is_dir(), is_mounted=os.path.ismount(found.data))
+        found = FoundDrive(str(data), exists=presence.is_usable_dir(data), is_mounted=os.path.ismount(found.data))
         if (label := next(iter(read_labels(data).values()), None)) is not None:
             found = replace(found, cluster=label.cluster, name=label.name, address=label.addresses[0])
         elif refusal := minio_refusal(data):

@@ -10,6 +10,7 @@ from objstore.cluster.local.servers import PROXY_NODE, ServerFile, scan_servers
 from objstore.cluster.setup import ini_templates
 from objstore.cluster.setup.init import free_port
 from objstore.cluster.state import members
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import is_free
 
@@ -24,7 +25,7 @@ def make(directory: ClusterDirectory, fs: Fs, port: int = 0, ip: str = "") -> No
     ip: Another address than the proxy's.
     Raises ConfigError or MembersError, and OSError if the file cannot be written.
     """
-    if directory.console_conf.exists() or not directory.has_proxy:
+    if presence.exists(directory.console_conf) or not directory.has_proxy:
         return
     servers = scan_servers(directory)
     proxy = next(server for server in servers if server.node == PROXY_NODE)

@@ -18,6 +18,7 @@ from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policy
 from objstore.ring.identity.drive_label import COPY_PATH, DriveLabel, foreign_label, read_labels
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_safe_name
 from objstore.runtime.disk.features import OF_PACKED_ENGINE, FileSystemFeature
 from objstore.runtime.disk.fs import Fs
@@ -116,7 +117,7 @@ def check_unused(path: Path, is_in_use: Callable[[DriveLabel], bool]) -> None:
 
 def _way_back(path: Path) -> str:
     """Returns the next step for a drive of another cluster, which may be one whose directory was lost."""
-    if (path / COPY_PATH).exists():
+    if presence.exists(path / COPY_PATH):
         return "choose another drive, or restore that cluster in an empty DIR with: objstore up DIR --drives PATH ..."
     return (
         "choose another drive, or restore that cluster's DIR/etc from a backup; without one, objstore rescue copies "
@@ -129,7 +130,7 @@ def _check(path: Path, fs: Fs) -> None:
         raise DriveError(
             f"{path}: the directory name is the drive's name, and may contain only letters, digits and any of _.-~"
         )
-    if path.is_symlink():
+    if presence.is_symlink(path):
         raise DriveError(
             f"{path}: is a symbolic link, which rsync does not follow; use {path.resolve()} instead, or mount it"
         )

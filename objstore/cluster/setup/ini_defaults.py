@@ -7,6 +7,7 @@ from pathlib import Path
 
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.core.text_files import decoded
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 
@@ -23,7 +24,7 @@ def set_entries(conf: Path, section: str, values: Mapping[str, str | None], fs: 
         entry = (ini.defaults if section == DEFAULT else ini.entries(section)).get(key)
         if value == (entry.value if entry else None):
             continue
-        file = entry.file if entry else min(conf.glob("*.conf")) if conf.is_dir() else conf
+        file = entry.file if entry else min(presence.matching(conf, "*.conf")) if presence.is_dir(conf) else conf
         lines, line = decoded(file.read_bytes()).split("\n"), f"{key} = {value}".rstrip()
         headers = [number for number, text in enumerate(lines) if text.strip() == f"[{section}]"]
         if entry:

@@ -32,6 +32,7 @@ from objstore.core.policy import PACKED_ENGINE, ErasureScheme
 from objstore.core.stored_formats import CHECKSUMS_FORMAT, LATEST_FORMAT
 from objstore.erasure.library import unavailable_reason
 from objstore.ring.identity.drive_label import read_labels
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.features import OF_NEW_PLACES, OF_PACKED_ENGINE, FileSystemFeature, missing_feature
 from objstore.runtime.disk.fs import Fs
@@ -154,7 +155,11 @@ def check_not_minios(path: Path) -> None:
     """Raises InitError if a path is on a drive of MinIO, unless a cluster already has its directory or data there."""
     if refusal := minio_refusal(path):
         with suppress(OSError):
-            if ClusterDirectory(path).swift_conf.is_file() or read_labels(path) or read_labels(path / LINKED_DATA):
+            if (
+                presence.is_file(ClusterDirectory(path).swift_conf)
+                or read_labels(path)
+                or read_labels(path / LINKED_DATA)
+            ):
                 return
         raise InitError(refusal)
 
@@ -212,7 +217,7 @@ def _make_drives(devices: Path, plan: InitPlan, fs: Fs) -> None:
     fs.make_directories(str(devices if plan.drives else devices / DEVICE))
     for name, data in plan.drives:
         link = devices / name
-        if link.is_symlink():  # An interrupted run has left it.
+        if presence.is_symlink(link):  # An interrupted run has left it.
             link.unlink()
         link.symlink_to(data)
     if plan.drives:

@@ -23,6 +23,7 @@ from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.consistency.sync_state import distrust, forget, mark_stale
 from objstore.core.hashing import HashSecrets
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA, is_safe_name
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import OWN_FOLDER, minio_refusal
@@ -75,9 +76,13 @@ def create(data: Path, fs: Fs) -> None:
 
 def links(directory: ClusterDirectory) -> dict[Path, Path]:
     """Returns the data directory of every linked drive, by the path of its link."""
-    found = {link: link.readlink() for link in sorted(directory.nodes.glob("*/*")) if link.is_symlink()}
+    found = {link: link.readlink() for link in sorted(directory.nodes.glob("*/*")) if presence.is_symlink(link)}
     # A node of a multi-node cluster has links only if its drives have moved (cluster/recovery/drive_places.py).
-    return {link: data for link, data in found.items() if data.name == LINKED_DATA or directory.members_file.exists()}
+    return {
+        link: data
+        for link, data in found.items()
+        if data.name == LINKED_DATA or presence.exists(directory.members_file)
+    }
 
 
 def adopt_replacements(directory: ClusterDirectory) -> None:
@@ -110,7 +115,7 @@ def has_replacement(link: Path) -> bool:
     with suppress(OSError):
         data = link.readlink()
         mount_point = data.parent.parent if data.parent.name == OWN_FOLDER else data.parent
-        is_empty = data.name == LINKED_DATA and os.path.ismount(mount_point) and not os.path.lexists(data)
+        is_empty = data.name == LINKED_DATA and os.path.ismount(mount_point) and not presence.lexists(data)
         return is_empty and not minio_refusal(mount_point)
     return False
 

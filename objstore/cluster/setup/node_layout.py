@@ -33,6 +33,7 @@ from objstore.cluster.trust.cluster_key import TEXT_MAX, KeyFileError, parse
 from objstore.cluster.trust.token_store import FILE_NAME as TOKENS_FILE
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.core.text_files import decoded
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import is_free
 
@@ -116,7 +117,7 @@ def read_shared_secrets(etc: Path, proxy_conf: Path) -> SharedSecrets:
     tempauth: dict[str, str] = {}
     encryption: tuple[str, dict[str, str]] = "", {}
     cert_file, own = "", SelfSignedFiles.in_etc(etc)
-    if proxy_conf.exists():
+    if presence.exists(proxy_conf):
         proxy = read_ini(proxy_conf)
         tempauth = {key: entry.value for key, entry in proxy.entries(TEMPAUTH).items() if key != "use"}
         encryption = shared_encryption(etc, proxy)

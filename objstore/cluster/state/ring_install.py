@@ -30,6 +30,7 @@ from objstore.cluster.state.ring_manifest import FILE_NAME as MANIFEST
 from objstore.cluster.strict_json import Fields
 from objstore.core.errors import DomainError
 from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _NEXT = "rings.next.json"
@@ -91,7 +92,7 @@ class InstalledRings:
     def state(self) -> RingState:
         """Raises OSError."""
         manifest, incoming = self._manifests()
-        present = {path.name for path in self._etc.glob(f"*{RING_SUFFIX}") if is_ring_name(path.name)}
+        present = {path.name for path in presence.matching(self._etc, f"*{RING_SUFFIX}") if is_ring_name(path.name)}
         digests = {name: self._digest(name) for name in sorted(present | set(manifest.rings))}
         known = {name: {manifest.rings.get(name), incoming.rings.get(name), ""} for name in digests}
         # Without a manifest nothing was ever installed, so every ring file is the operator's.
@@ -138,7 +139,7 @@ class InstalledRings:
     def rewrite(self, edit: Callable[[str, bytes], bytes]) -> None:
         """Installs an edit of each ring file, given its name and content, under the same version. Raises OSError."""
         with self._fs.lock(str(self._etc / _LOCK), _LOCK_S):
-            paths = [path for path in self._etc.glob(f"*{RING_SUFFIX}") if is_ring_name(path.name)]
+            paths = [path for path in presence.matching(self._etc, f"*{RING_SUFFIX}") if is_ring_name(path.name)]
             edited = {path.name: edit(path.name, path.read_bytes()) for path in paths}
             files = {name: (digest_of(data), data) for name, data in edited.items()}
             self._replace(RingSet(self._manifests()[0].version, files))

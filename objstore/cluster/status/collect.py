@@ -67,7 +67,7 @@ from objstore.ring.local import devices_of_server
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives, call_with_timeout
-from objstore.runtime.disk import failed_drives, wake_stamps
+from objstore.runtime.disk import failed_drives, presence, wake_stamps
 from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.wake_stamps import AWAKE_S
 from objstore.runtime.net.listen import Address, format_address
@@ -223,7 +223,7 @@ def _moving(rings: Mapping[str, Ring]) -> RingChange | None:
 
 def _last_change_s(etc: Path) -> float:
     with suppress(OSError):
-        return max((path.stat().st_mtime for path in etc.glob("*.ring.gz")), default=0.0)
+        return max((path.stat().st_mtime for path in presence.matching(etc, "*.ring.gz")), default=0.0)
     return 0.0
 
 
@@ -284,7 +284,7 @@ def _member_names(directory: ClusterDirectory) -> tuple[dict[Address, str], str]
 def _local_digests(servers: Sequence[ServerFile]) -> dict[str, dict[str, str]]:
     """Returns the ring digests of each local node. A shared file is read once, because a step may replace it."""
     by_directory = {
-        swift_dir: {path.name: _digest(path) for path in swift_dir.glob("*.ring.gz")}
+        swift_dir: {path.name: _digest(path) for path in presence.matching(swift_dir, "*.ring.gz")}
         for swift_dir in {server.swift_dir for server in servers}
     }
     found: dict[str, dict[str, str]] = {server.node: {} for server in servers}
@@ -344,7 +344,7 @@ def _wrong_servers(
 
 def _remote_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
     """Returns the known state of the nodes on other machines, which is empty in a single-machine cluster."""
-    if not directory.members_file.exists():
+    if not presence.exists(directory.members_file):
         return OtherNodes()
     # Imported here, because loading the agent's code would take half of status's run time on a single machine.
     from objstore.cluster.status.remote_nodes import remote_node_states
@@ -491,7 +491,7 @@ def load_rings(servers: Iterable[ServerFile]) -> Rings:
 
 def load_rings_in(swift_dir: Path) -> dict[str, Ring]:
     found = {}
-    for path in sorted(swift_dir.glob("*.ring.gz")):
+    for path in presence.matching(swift_dir, "*.ring.gz"):
         with suppress(RingFileError):
             found[path.name.removesuffix(".ring.gz")] = load_shared(path)
     return found

@@ -51,6 +51,7 @@ from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.daemon.move_reports import MoveReport, move_reports
 from objstore.daemon.replication_lags import ReplicationLag, replication_lags
 from objstore.daemon.sharding_reports import ShardingReport, sharding_reports
+from objstore.runtime.disk import presence
 from objstore.runtime.net.listen import local_host
 from objstore.runtime.process import control
 
@@ -172,7 +173,7 @@ def cluster_status(
     the other machines.
     """
     daemons = daemon_rows(directory)
-    own_name = "".join(directory.node_names()[:1]) if directory.members_file.exists() else ""
+    own_name = "".join(directory.node_names()[:1]) if presence.exists(directory.members_file) else ""
     with ThreadPoolExecutor(1) as pool:
         certificates = pool.submit(lambda: list(_certificate_problems(directory, supervisor, own_name)))
         facts = gather(

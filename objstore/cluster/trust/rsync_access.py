@@ -13,6 +13,7 @@ from pathlib import Path
 
 from objstore.core.traffic import TrafficPolicy
 from objstore.replication.rsync_login import USER_PREFIX, credentials, requires_password
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 ACCESS_FILE = "rsyncd-access.conf"
@@ -29,7 +30,7 @@ def write_access(etc: Path, policy: TrafficPolicy, fs: Fs) -> None:
 
 def update_secrets(etc: Path, keys: Iterable[bytes], fs: Fs) -> None:
     """Replaces the passwords after a change of the cluster key, if the directory has any. Raises OSError."""
-    if (etc / SECRETS_FILE).exists():
+    if presence.exists(etc / SECRETS_FILE):
         _write_secrets(etc, keys, fs)
 
 

@@ -17,6 +17,7 @@ from objstore.db import copy_check
 from objstore.db.connection import Busy, connect, retry_while_busy
 from objstore.db.file_copy import run_program
 from objstore.db.live_copy import is_large
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.sql import Connection
 
 _SIDE_FILES = ("-journal", "-wal", "-shm")
@@ -62,9 +63,9 @@ def names_in(db_path: Path | str) -> tuple[str, ...]:
 
 def received_file_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str:
     """Checks a file that a peer sent as the database of a hash. Returns the problem, or "" if there is none. Blocks."""
-    if os.path.islink(path) or not os.path.isfile(path):
+    if presence.is_symlink(path) or not presence.is_file(path):
         return "not a file"
-    if any(os.path.lexists(f"{path}{suffix}") for suffix in _SIDE_FILES):
+    if any(presence.lexists(f"{path}{suffix}") for suffix in _SIDE_FILES):
         return "it has a journal file"
     try:
         names = names_in(path)

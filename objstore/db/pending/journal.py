@@ -25,6 +25,7 @@ from typing import NamedTuple
 from objstore.db.location import Location, locations, partitions
 from objstore.db.pending import journal_file
 from objstore.db.pending.journal_file import ADD, CREATE, REPLACE, STRIPE_BYTES, WORD_BYTES, Frame
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.bad_blocks import read_around
 from objstore.runtime.disk.errors import NO_SPACE
 from objstore.runtime.disk.fs import Fs
@@ -196,7 +197,7 @@ class RowJournal:
         frames, stored, now_ns = [], [], time.time_ns()
         with self.locked(fs):
             for each in appends:
-                if os.access(each.location.new_path, os.F_OK) or self._exists(self._current(), each.location):
+                if presence.exists(each.location.new_path) or self._exists(self._current(), each.location):
                     frames.append(Frame(ADD, key := _key(each.location), each.data, now_ns))
                     stored.append((each, key))
             if not frames:
@@ -216,7 +217,7 @@ class RowJournal:
 
     @property
     def is_in_use(self) -> bool:
-        return os.path.isdir(self.directory)
+        return presence.is_dir(self.directory)
 
     @contextmanager
     def removing(self, fs: Fs) -> Iterator[None]:
@@ -264,7 +265,7 @@ class RowJournal:
             fd = os.open(self.path, os.O_RDONLY | os.O_CLOEXEC)
         except FileNotFoundError, NotADirectoryError:
             self._state = None
-            return _State(b"", 0, False, True) if os.access(self._witness_path, os.F_OK) else None
+            return _State(b"", 0, False, True) if presence.exists(self._witness_path) else None
         try:
             with self._mutex:
                 if (state := self._state) is None or not (state.is_regular and _follow(state, fd)):
@@ -284,7 +285,7 @@ class RowJournal:
 
     def locked(self, fs: Fs) -> AbstractContextManager[None]:
         """Keeps the other writers out. A holder of a database's locks may take this one, but not vice versa."""
-        if not os.access(self.directory, os.F_OK):
+        if not presence.exists(self.directory):
             with suppress(FileExistsError):
                 os.mkdir(self.directory)  # The drive's own directory must not be created.
         return fs.lock(self._lock_path, _LOCK_TIMEOUT_S)

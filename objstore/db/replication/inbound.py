@@ -31,6 +31,7 @@ from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.rows import merge_container_rows, merge_object_rows
 from objstore.db.stat_times import raise_time, valid_time
 from objstore.db.sync_points import INCOMING, max_row, note_original, raise_sync_points, sync_point, sync_points
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
 from objstore.runtime.disk.sql_header import PageFormat
@@ -160,7 +161,7 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
     on return.
     """
     location, fs = database.location, database.shared.fs
-    if database.exists or not database.read_in_thread(os.path.isfile, arrived):
+    if database.exists or not database.read_in_thread(presence.is_file, arrived):
         return False
     target = f"{location.directory}/{final_name}" if final_name else location.new_path
     own = _own_path(arrived)
@@ -171,7 +172,7 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
         try:
             _change_file(fs, own, partial(_adopt, database))
         except sqlite3.OperationalError:
-            if os.path.isdir(os.path.dirname(own)):
+            if presence.is_dir(os.path.dirname(own)):
                 raise
             return False  # The drive was removed after the check above.
         fs.make_directories(location.directory)
@@ -194,7 +195,7 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
     location, fs = database.location, database.shared.fs
     database.flush()
     current = database.current()
-    if current is None or not database.read_in_thread(os.path.isfile, arrived):
+    if current is None or not database.read_in_thread(presence.is_file, arrived):
         return False
     identity = database.read_in_thread(identity_of, current)
     own = _own_path(arrived)

@@ -27,6 +27,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.http.client.errors import PeerError, WrongServer
 from objstore.http.status import HTTPStatus
 from objstore.http.transport.traffic import TrafficSource
+from objstore.runtime.disk import presence
 from objstore.runtime.net.listen import Address, format_address
 from objstore.wire.consistency.times import CONSISTENCY
 from objstore.wire.identity import CLUSTER, REFUSED, cluster_id, target_header
@@ -102,7 +103,7 @@ class ClusterIdentity:
         try:
             ours = {
                 (path.name, hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest())
-                for path in self.swift_dir.glob(pattern)
+                for path in presence.matching(self.swift_dir, pattern)
             }
         except OSError:
             return False

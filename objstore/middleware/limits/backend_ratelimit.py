@@ -24,6 +24,7 @@ from objstore.config.settings import Settings, decimal, reads, setting, text
 from objstore.http.status import TOO_MANY_BACKEND_REQUESTS
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import plain
+from objstore.runtime.disk import presence
 from objstore.runtime.green import monotonic
 
 FILE_NAME = "backend-ratelimit.conf"
@@ -174,7 +175,7 @@ def _device_of(path: str) -> str:
 def load_rates(own: Mapping[str, str], file: Path) -> BackendRatelimitSettings:
     """Returns the settings of the filter's section (`own`), overridden by those in the file. Raises ConfigError."""
     pairs = dict(own)
-    if file.is_file():
+    if presence.is_file(file):
         ini = read_ini(file)
         if SECTION not in ini.sections:
             raise ConfigError([ConfigProblem(str(file), SECTION, "", "", f"a section [{SECTION}]")])

@@ -7,7 +7,6 @@ and do not name a cause.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
@@ -18,6 +17,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.readiness import READINESS, Readiness, ReadinessQuestion
 from objstore.http.wsgi.response import Response
+from objstore.runtime.disk import presence
 
 _PATH = "/healthcheck"
 _SERVING = "/health/serving"
@@ -71,13 +71,13 @@ class Healthcheck:
         return response(environ, start_response)
 
     def _is_disabled(self) -> bool:
-        return bool(self._disable_path) and os.path.exists(self._disable_path)
+        return bool(self._disable_path) and presence.exists(self._disable_path)
 
     def _is_pending(self, path: str, readiness: Readiness) -> bool:
         """Returns whether the probe waits for buckets. None does while the cluster cannot create them."""
         if path not in (_SERVING, _MINIO_LIVE) and _QUESTIONS[path] is not ReadinessQuestion.WRITE:
             return False
-        is_listed = bool(self._pending_path) and os.path.exists(self._pending_path)
+        is_listed = bool(self._pending_path) and presence.exists(self._pending_path)
         return is_listed and readiness.is_ready(ReadinessQuestion.WRITE)
 
     def _probe_response(self, environ: Environ) -> Response:

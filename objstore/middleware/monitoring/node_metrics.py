@@ -32,6 +32,7 @@ from objstore.daemon.settings import kind_of
 from objstore.daemon.sharding_reports import sharding_reports
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import RingFileError, load_header
+from objstore.runtime.disk import presence
 from objstore.runtime.telemetry.exposition import MetricDefinition, MetricFamily
 
 T = TypeVar("T")
@@ -208,7 +209,7 @@ class NodeMetrics:
         last_seen, build, rings, certificate = map(MetricFamily, COMMON_METRICS)
         last_seen.add(time.time())
         build.add(1, __version__)
-        for path in sorted(self._swift_dir.glob(f"*{_RING_SUFFIX}")):
+        for path in presence.matching(self._swift_dir, f"*{_RING_SUFFIX}"):
             version = self._read_cached(path, _ring_version)
             if version is not None:
                 rings.add(version, path.name.removesuffix(_RING_SUFFIX))

@@ -24,6 +24,7 @@ from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.disk import presence
 from objstore.runtime.green import ThreadPool
 from objstore.runtime.host import procfs
 
@@ -69,7 +70,7 @@ class ReconReports:
             "diskusage": self._drives.usage,
             "quarantined": self._drives.quarantined,
             "damaged": self._drives.damaged,
-            "ringmd5": lambda: _digests(sorted(self._swift_dir.glob("*.ring.gz"))),
+            "ringmd5": lambda: _digests(presence.matching(self._swift_dir, "*.ring.gz")),
             "swiftconfmd5": lambda: _digests([self._swift_dir / "swift.conf"]),
         }
 

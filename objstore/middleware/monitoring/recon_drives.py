@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from objstore.daemon.audit_record import Verification, verification_of
 from objstore.runtime.concurrency.timed_calls import call_on_drives
-from objstore.runtime.disk import failed_drives
+from objstore.runtime.disk import failed_drives, presence
 from objstore.runtime.disk.damage_census import kind_of_datadir, marked_hashes
 from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.drive_guards import guard_of
@@ -41,7 +41,9 @@ class ReconDrives:
     def is_mounted(self, name: str) -> bool:
         """Returns whether a drive is mounted. The result is also False if the mounted drive belongs elsewhere."""
         path = self._root / name
-        return (is_mounted(path) if self._mount_check else path.is_dir()) and not self._guard.problem(name)
+        return (is_mounted(path) if self._mount_check else presence.is_usable_dir(path)) and not self._guard.problem(
+            name
+        )
 
     def unmounted(self) -> list[dict[str, object]]:
         return [{"device": name, "mounted": False} for name, found in self._each(self.is_mounted).items() if not found]

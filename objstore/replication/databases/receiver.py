@@ -8,7 +8,6 @@ Invalid arguments get 400, where Swift fails with 500. See doc/formats/databases
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -39,6 +38,7 @@ from objstore.replication.databases import upload
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.runtime.concurrency.time_slice import yielding_json_loads, yielding_map
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import Devices, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.wire import shard_range
@@ -291,7 +291,7 @@ def _check_received(database: Database, arguments: list[Any], secrets: HashSecre
 
     problem = (
         database.shared.threads.run(location.device_path, check)
-        if database.read_in_thread(os.path.lexists, path)
+        if database.read_in_thread(presence.lexists, path)
         else ""
     )
     if problem:

@@ -18,6 +18,7 @@ from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.pending import journal
 from objstore.replication.databases.removal import remove_empty, remove_old_copies
+from objstore.runtime.disk import presence
 
 _CREATION_S = 60.0
 """A temporary file of this age is not part of a creation that is still running."""
@@ -39,7 +40,7 @@ def relocate(database: Database, power: int, now_s: float) -> Database | None:
     shared, source = database.shared, database.location
     fs, target = shared.fs, source.under(power)
     moved = Database(shared, target)
-    if database.read_in_thread(os.path.isdir, target.directory):
+    if database.read_in_thread(presence.is_dir, target.directory):
         shared.threads.run(target.device_path, remove_old_copies, fs, target, now_s - _CREATION_S)
         if not remove_empty(moved):
             return None

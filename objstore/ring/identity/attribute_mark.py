@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from objstore.ring.identity.drive_label import DIRECTORY
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 ACCEPTANCE = f"{DIRECTORY}/accept-lost-attributes"
@@ -29,7 +30,7 @@ def is_marked(drive: str, ring_names: Iterable[str]) -> bool:
 
 
 def is_loss_accepted(drive: str) -> bool:
-    return os.path.exists(f"{drive}/{ACCEPTANCE}")
+    return presence.exists(f"{drive}/{ACCEPTANCE}")
 
 
 def mark(fs: Fs, drive: str, ring_name: str) -> None:

@@ -14,6 +14,7 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 DIRECTORY = "damaged"
@@ -32,7 +33,7 @@ class DamageMarkers:
 
     def exist(self) -> bool:
         """Returns False if there is no marker. It is much faster than the other methods."""
-        return "\0" not in self._top and os.access(self._top, os.F_OK)
+        return presence.exists(self._top)
 
     def hashes(self) -> list[str]:
         """Returns the sorted hashes that may have markers."""

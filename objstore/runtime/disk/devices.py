@@ -18,6 +18,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from objstore.core.errors import DeviceUnavailable, DriveFull
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.drive_guards import guard_of
 
 
@@ -106,7 +107,7 @@ class Devices:
         if self._mount_check:
             if not self._is_mounted(path):
                 raise DeviceUnavailable(device, f"not mounted under {self._root}")
-        elif not os.access(f"{path}/", os.F_OK):  # Like os.path.isdir, but builds no stat_result.
+        elif not presence.is_usable_dir(path):
             raise DeviceUnavailable(device, f"no such directory under {self._root}")
         if problem := self._guard.problem(device):
             raise DeviceUnavailable(device, problem)
@@ -208,10 +209,10 @@ class _Measured:
 
 def is_mounted(path: str | Path) -> bool:
     """Returns whether a drive is a mount point, or a link to one or to the data directory of a linked drive."""
-    if not os.path.islink(path):
+    if not presence.is_symlink(path):
         return os.path.ismount(path)
     target = os.path.realpath(path)
-    return os.path.isdir(target) if os.path.basename(target) == LINKED_DATA else os.path.ismount(target)
+    return presence.is_usable_dir(target) if os.path.basename(target) == LINKED_DATA else os.path.ismount(target)
 
 
 def is_exhausted(path: str | Path) -> bool:

@@ -14,6 +14,8 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+from objstore.runtime.disk import presence
+
 REFRESH_S = 2.0
 EXPIRY_S = 15.0
 _PREFIX = "failed-drive-"
@@ -34,7 +36,7 @@ def read(directory: Path) -> dict[str, str]:
     """Returns the reason for each failed drive, by name. The result is empty if the directory cannot be read."""
     found = {}
     with suppress(OSError):
-        for path in directory.glob(f"{_PREFIX}*"):
+        for path in presence.matching(directory, f"{_PREFIX}*"):
             with suppress(OSError):
                 if abs(time.time() - path.stat().st_mtime) < EXPIRY_S:
                     found[path.name.removeprefix(_PREFIX)] = path.read_text("utf-8", "replace").strip()

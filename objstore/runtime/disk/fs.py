@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 
 from objstore.core.errors import LockTimeout
+from objstore.runtime.disk import presence
 from objstore.runtime.host.thread_speed import thread_speed
 
 _LOCK_POLL_S = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05)
@@ -48,7 +49,7 @@ class Fs:
     def make_directories(self, path: str) -> None:
         """Creates a directory and its missing parents, and makes each new entry durable."""
         missing = []
-        while not os.path.isdir(path):
+        while not presence.is_dir(path):
             missing.append(path)
             path = os.path.dirname(path)
         for directory in reversed(missing):

@@ -8,6 +8,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from objstore.runtime.disk import presence
+
 SYSTEM_FOLDER = ".minio.sys"
 OWN_FOLDER = ".objstore-drive"
 """The folder that `objstore server` uses as its drive after an import. MinIO ignores it, as no bucket has this name."""
@@ -20,7 +22,7 @@ FORMAT_BYTES_MAX = 4 << 20
 
 
 def is_minio_drive(path: Path) -> bool:
-    return os.path.isdir(path / SYSTEM_FOLDER)
+    return presence.is_usable_dir(path / SYSTEM_FOLDER)
 
 
 def is_fenced(path: Path) -> bool:
@@ -33,8 +35,8 @@ def is_fenced(path: Path) -> bool:
 def unfinished_move(data_directories: Iterable[Path]) -> str:
     """Returns why a cluster with these drives must not serve clients yet, or ""."""
     own = [each.parent for each in data_directories if each.parent.name == OWN_FOLDER]
-    begun = [each for each in own if os.path.lexists(each / MOVE_FILE)]
-    if not begun or any(os.path.exists(each / END_FILE) for each in own):
+    begun = [each for each in own if presence.is_usable_file(each / MOVE_FILE)]
+    if not begun or any(presence.is_usable_file(each / END_FILE) for each in own):
         return ""
     return f"{begun[0].parent}: the move of MinIO's data has not ended; continue it with objstore server and its drives"
 

@@ -7,6 +7,8 @@ from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 
+from objstore.runtime.disk import presence
+
 _BLOCK_BYTES = 512
 _SUFFIXES = tuple(f"{number:03x}" for number in range(4096))
 _SUFFIXES_PROBED_MAX = 16
@@ -33,7 +35,7 @@ def estimated_bytes(top: Path, sampled: int, entries_max: int) -> int | None:
         budget = [entries_max]
         sizes = [_tree_bytes(str(top / name), budget) for name in names[::step]]
     except FileNotFoundError:
-        return 0 if top.parent.is_dir() else None
+        return 0 if presence.is_usable_dir(top.parent) else None
     except OSError:
         return None
     whole = [size for size in sizes if size is not None]

@@ -10,6 +10,8 @@ import os
 import stat
 from pathlib import Path
 
+from objstore.runtime.disk import presence
+
 TOO_OPEN = stat.S_IWGRP | stat.S_IRWXO
 _OWNER_ONLY = 0o600
 
@@ -27,7 +29,7 @@ def restrict_to_owner(path: Path) -> tuple[bool, str]:
     if not (stat.S_ISREG(status.st_mode) and status.st_mode & TOO_OPEN):
         return True, ""
     mode = f"{stat.S_IMODE(status.st_mode):o}"
-    if reason := "it is a symbolic link" if path.is_symlink() else _change_mode(path):
+    if reason := "it is a symbolic link" if presence.is_symlink(path) else _change_mode(path):
         return False, f"{path} has secrets, and its mode {mode} cannot be changed to 600 ({reason})"
     return True, f"{path} has secrets, so its mode was changed from {mode} to 600"
 

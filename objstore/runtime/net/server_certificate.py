@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
 
+from objstore.runtime.disk import presence
 from objstore.runtime.net.client_tls import are_certificates, client_context
 
 CERTIFICATE_FILE, KEY_FILE, AUTHORITIES_FOLDER = "public.crt", "private.key", "CAs"
@@ -113,7 +114,7 @@ def pairs_below(folder: str) -> list[tuple[str, str]]:
     """Returns the certificate file and the key file of each subfolder that has both."""
     folders = [each for each in entries_of(Path(folder)) if each.name != AUTHORITIES_FOLDER] if folder else []
     pairs = [(str(each / CERTIFICATE_FILE), str(each / KEY_FILE)) for each in folders]
-    return [pair for pair in pairs if all(map(os.path.isfile, pair))]
+    return [pair for pair in pairs if all(map(presence.is_file, pair))]
 
 
 def entries_of(folder: Path) -> list[Path]:

@@ -24,6 +24,7 @@ from functools import cache, lru_cache
 from pathlib import Path
 
 from objstore.runtime.concurrency import cohorts
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import NO_SPACE
 from objstore.runtime.process.current import own_pid
 
@@ -204,7 +205,7 @@ class RotatedFile(logging.Handler):
             fcntl.flock(lock, fcntl.LOCK_EX)
             if self._is_current():
                 for number in range(self._kept - 1, 0, -1):
-                    if self._numbered(number).exists():
+                    if presence.exists(self._numbered(number)):
                         os.replace(self._numbered(number), self._numbered(number + 1))
                 os.replace(self._path, self._numbered(1))
             self._reopen()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import stat
 import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
@@ -16,6 +14,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.part_power import PowerState, partition_at
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, FreeSpaceTracker, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
@@ -269,7 +268,7 @@ class DiskEngine:
         return self._change(address, lambda at: self._fragments(at).abort(timestamp), is_repeatable=False)
 
     def is_aborted(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
-        return os.access(self._layout(address.device, address.policy_index).abort(address, timestamp), os.F_OK)
+        return presence.exists(self._layout(address.device, address.policy_index).abort(address, timestamp))
 
     def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
         self.remove_fragments(address, lambda live: discarded_names(live, timestamp))
@@ -340,7 +339,7 @@ class DiskEngine:
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None, index: int | None = None) -> str | None:
         layout = self._layout(address.device, address.policy_index)
-        if not os.path.lexists(layout.object(address)):  # The auditor also finds files in wrong partitions.
+        if not presence.lexists(layout.object(address)):  # The auditor also finds files in wrong partitions.
             address = self.placed(address)
         if (place := self._quarantine_posts(address)) is not None:
             return place
@@ -358,7 +357,7 @@ class DiskEngine:
         """
         layout = self._layout(address.device, address.policy_index)
         directory = layout.object(address)
-        if not os.path.lexists(directory):
+        if not presence.lexists(directory):
             return None
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device), PartitionHashes(self.fs, partition).changing(address.suffix):
@@ -578,12 +577,8 @@ class DiskEngine:
 
 
 def _is_directory(device: str, path: str) -> bool:
-    """Unlike os.path.isdir, this does not report a partition as missing when the drive fails to read it."""
     with disk_errors(device):
-        try:
-            return stat.S_ISDIR(os.stat(path).st_mode)
-        except FileNotFoundError, NotADirectoryError:
-            return False
+        return presence.is_dir(path)
 
 
 def _is_partition(text: str) -> bool:

@@ -14,6 +14,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 
 from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.files.cleanup import clean
@@ -42,7 +43,7 @@ class FragmentFiles:
         if not self._has_directory():
             return CommitResult.MISSING
         with self._changing() as (live, present):
-            result = commit_result(live, timestamp, lambda: not is_forced and os.access(abort, os.F_OK))
+            result = commit_result(live, timestamp, lambda: not is_forced and presence.exists(abort))
             if result is not CommitResult.COMMITTED:
                 return result
             names = [file.name for file in unmarked(live, timestamp) if file.name in present]

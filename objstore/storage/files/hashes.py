@@ -29,6 +29,7 @@ from contextlib import AbstractContextManager
 from objstore.core import pickles
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.change_tokens import change_token_of
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import is_suffix
@@ -104,7 +105,7 @@ class PartitionHashes:
             if list_all or not is_valid:
                 hashes = {name: stored.get(name) for name in _listed(self._directory) if is_suffix(name)}
             for suffix in recalculate:
-                if suffix in hashes or os.path.isdir(f"{self._directory}/{suffix}"):
+                if suffix in hashes or presence.is_dir(f"{self._directory}/{suffix}"):
                     hashes[suffix] = None
             return hashes
 
@@ -199,7 +200,7 @@ class PartitionHashes:
             if not _contains_line(lines, line):
                 # A power failure may have cut off the last line, which would swallow this one.
                 self._fs.write(fd, line if lines[-1:] in (b"", b"\n") else b"\n" + line)
-                must_sync = os.access(f"{self._directory}/{PICKLE}", os.F_OK)
+                must_sync = presence.exists(f"{self._directory}/{PICKLE}")
             if must_sync or unsynced:
                 self._fs.sync_together([*unsynced, fd] if must_sync else unsynced)
         finally:
@@ -212,7 +213,7 @@ class PartitionHashes:
         with self.locked():
             hashes, is_valid = self._load()
             changed = self.changed()
-            is_stored = os.path.exists(f"{self._directory}/{PICKLE}")
+            is_stored = presence.exists(f"{self._directory}/{PICKLE}")
             if changed or not is_stored:
                 hashes.update(dict.fromkeys(changed))
                 self._write(hashes, is_valid, None)

@@ -41,7 +41,9 @@ class PartitionDirectories:
         """Like on_device(), but includes numbers that no ring has, such as "007"."""
         try:
             with os.scandir(self.root(device, policy_index)) as entries:
-                return [each.name for each in entries if each.name.isascii() and each.name.isdigit() and each.is_dir()]
+                return [
+                    entry.name for entry in entries if entry.name.isascii() and entry.name.isdigit() and entry.is_dir()
+                ]
         except FileNotFoundError, NotADirectoryError:
             return []
 

@@ -24,6 +24,7 @@ from typing import TypeVar
 from objstore.core.errors import LockTimeout, PowerMismatch
 from objstore.core.part_power import PowerState, overlapping, partition_at
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress, is_partition
 from objstore.storage.drive import DriveDirectories
@@ -156,7 +157,7 @@ class ObjectPlaces:
             if source != partition:
                 if is_write:
                     relinking.wait_for_writers(self._fs, self.top, source)
-                if os.path.isdir(directory_of(self.top, source, hash_hex)):
+                if presence.is_dir(directory_of(self.top, source, hash_hex)):
                     self._move(found, source, [hash_hex])
         return address if address.partition == (name := str(partition)) else address._replace(partition=name)
 

@@ -14,6 +14,7 @@ from itertools import islice
 
 from objstore.core.hashing import suffix_of
 from objstore.core.part_power import HASH_BITS, partition_at
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import is_hash, is_partition, is_suffix
 from objstore.storage.drive_power import DrivePower
@@ -84,7 +85,7 @@ def move(fs: Fs, top: str, source: int, targets: Mapping[str, int], is_wanted: C
         emptied, filled = set[str](), set[str]()
         for hash_hex, target in present.items():
             old, new = directory_of(top, source, hash_hex), directory_of(top, target, hash_hex)
-            if os.path.lexists(new):
+            if presence.lexists(new):
                 _link_files(fs, old, new, file_names(old))
                 for name in dict.fromkeys((*removal_order(file_names(old)), *file_names(old))):
                     fs.unlink(f"{old}/{name}")
@@ -104,7 +105,7 @@ def link(fs: Fs, top: str, source: int, hash_hex: str, target: int, rules: Clean
     A prepared fragment gets none, because no tombstone would supersede it after its version is discarded.
     """
     old, new = directory_of(top, source, hash_hex), directory_of(top, target, hash_hex)
-    if source != target and os.path.isdir(old):
+    if source != target and presence.is_dir(old):
         with _changing(fs, top, source, {hash_hex: target}) as present:
             if present:
                 fs.make_directories(new)
@@ -128,7 +129,7 @@ def _changing(fs: Fs, top: str, source: int, targets: Mapping[str, int]) -> Iter
         for number in sorted({source, *targets.values()}):  # Ascending order rules out a deadlock.
             fs.make_directories(f"{top}/{number}")
             locks.enter_context(PartitionHashes(fs, f"{top}/{number}").locked())
-        present = {each: to for each, to in targets.items() if os.path.isdir(directory_of(top, source, each))}
+        present = {each: to for each, to in targets.items() if presence.is_dir(directory_of(top, source, each))}
         _invalidate(fs, f"{top}/{source}", present)
         for target in sorted(set(present.values())):
             arriving = [each for each, to in present.items() if to == target]

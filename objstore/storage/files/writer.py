@@ -28,6 +28,7 @@ from typing import Self
 
 from objstore.core.errors import Conflict
 from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
@@ -75,7 +76,7 @@ def no_other_records(address: ObjectAddress, is_promise: bool) -> AbstractContex
 
 def refuse_aborted(layout: DeviceLayout, address: ObjectAddress, admission: WriteAdmission) -> None:
     """Raises Conflict if the write prepares a fragment of a version that has been aborted."""
-    if admission.is_prepare and os.access(layout.abort(address, admission.timestamp), os.F_OK):
+    if admission.is_prepare and presence.exists(layout.abort(address, admission.timestamp)):
         raise Conflict(address.name, admission.timestamp)
 
 
@@ -307,7 +308,7 @@ class AnonymousFile:
 
     def _link_or_replace(self, path: str) -> None:
         if self._temporary is not None:
-            self._has_replaced = os.path.lexists(path)
+            self._has_replaced = presence.lexists(path)
             self.fs.rename(self._temporary, path)
             self._temporary = None
             return

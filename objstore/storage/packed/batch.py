@@ -9,7 +9,6 @@ content, so the body is written once.
 
 from __future__ import annotations
 
-import os
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -18,6 +17,7 @@ from typing import Any, TypeVar
 
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import disk_errors
 from objstore.storage import keys
 from objstore.storage.address import ObjectAddress
@@ -204,7 +204,7 @@ class RecordWrites:
         result = commit_result(
             live,
             timestamp,
-            lambda: not is_forced and self._may_have_aborts() and os.access(layout.abort(address, timestamp), os.F_OK),
+            lambda: not is_forced and self._may_have_aborts() and presence.exists(layout.abort(address, timestamp)),
         )
         if result is not CommitResult.COMMITTED:
             return result

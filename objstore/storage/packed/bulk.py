@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from hashlib import blake2b
 
 from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.runtime.disk import presence
 from objstore.storage.address import is_suffix
 from objstore.storage.files import removal
 from objstore.storage.files.relinking import file_names
@@ -233,7 +234,7 @@ class BulkAccess:
     def _file_hashes(self, partition: str) -> dict[str, str]:
         drive = self.drive
         drive.places.gather(partition)
-        if not os.access(f"{drive.top}/{partition}", os.F_OK):
+        if not presence.exists(f"{drive.top}/{partition}"):
             return {}
         return drive.files.hashes(drive.device, drive.policy_index, partition, relist=True)
 

@@ -14,6 +14,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc32c
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.bad_blocks import read_around
 from objstore.runtime.disk.errors import disk_errors, is_read_error
 from objstore.storage.address import ObjectAddress, is_partition
@@ -292,7 +293,7 @@ class PolicyDrive:
 
     def _copy_to_quarantine(self, view: LogView, parts: ObjectParts) -> str:
         place = f"{self.layout.quarantine(self.policy_index)}/{parts.key.hex()}"
-        if os.path.lexists(place):
+        if presence.lexists(place):
             place = f"{place}-{uuid.uuid4().hex}"
         self.fs.make_directories(place)
         for name, entry in entries_of(parts.row).items():

@@ -33,6 +33,7 @@ from itertools import chain
 from typing import Any, NamedTuple, TypeVar
 from zlib import crc32
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.finalizers import finalize
 from objstore.runtime.disk.sql import Connection
@@ -543,7 +544,7 @@ def _connect(path: str, mode: str, pragmas: Sequence[str]) -> Connection:
 
 def _translated(path: str, cause: object) -> OSError:
     code = getattr(cause, "sqlite_errorname", "")
-    cannot_open = code.startswith("SQLITE_CANTOPEN") and os.path.exists(path)
+    cannot_open = code.startswith("SQLITE_CANTOPEN") and presence.exists(path)
     if code in _NO_SPACE or (cannot_open and is_exhausted(path)):
         return OSError(errno.ENOSPC, str(cause), path)
     if (code.startswith(_ENVIRONMENT) and code not in _BAD_PAGE) or cannot_open:

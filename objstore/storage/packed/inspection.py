@@ -10,6 +10,7 @@ from itertools import islice
 from pathlib import Path
 
 from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import PACKED, DriveDirectories
 from objstore.storage.engine import TIMESTAMP, data_headers
@@ -36,12 +37,12 @@ class PackedInspector:
 
     def partitions(self, top: Path) -> list[str]:
         directory = str(top / PACKED)
-        return list(_partitions(directory, Fs().content(f"{directory}/{HEAD}"))) if os.path.lexists(directory) else []
+        return list(_partitions(directory, Fs().content(f"{directory}/{HEAD}"))) if presence.lexists(directory) else []
 
     def estimated_partitions(self, top: Path) -> list[str]:
         """Works like partitions(), but reads only a few records of a long tail."""
         directory = str(top / PACKED)
-        head = Head.decode(Fs().content(f"{directory}/{HEAD}") or b"") if os.path.lexists(directory) else None
+        head = Head.decode(Fs().content(f"{directory}/{HEAD}") or b"") if presence.lexists(directory) else None
         if head is not None and not head.is_rebuilding and head.end - head.checkpoint > _REPLAYED_BYTES_MAX:
             with suppress(OSError, KeyError, UnknownVersion):  # partitions() explains what is wrong.
                 return list(map(str, _sampled_partitions(directory, head)))

@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from objstore.core.entries import null_position
 from objstore.core.hashing import WHOLE_KEY_TICKS, entry_digest, entry_ticks
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.idle_files import IDLE_S, IdleFiles
@@ -190,7 +191,7 @@ class PackedReader:
     def _has_no_log(self) -> bool:
         """Ask again after reading files, because some of them may have moved into a new log meanwhile."""
         if self._seen() is None:
-            self.has_directories = not (os.access(self._log_directory, os.F_OK) or os.access(self._witness, os.F_OK))
+            self.has_directories = not (presence.exists(self._log_directory) or presence.exists(self._witness))
         return self.has_directories
 
     def _directory_of(self, address: ObjectAddress) -> str:

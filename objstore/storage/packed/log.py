@@ -25,7 +25,7 @@ from zlib import crc32
 from objstore.core.errors import DeviceUnavailable, DomainError, LockTimeout
 from objstore.core.pieces import coalesced
 from objstore.runtime.clock import Clock
-from objstore.runtime.disk import prepared
+from objstore.runtime.disk import prepared, presence
 from objstore.runtime.disk.bad_blocks import content_around
 from objstore.runtime.disk.errors import NO_SPACE
 from objstore.runtime.disk.fs import Fs
@@ -268,7 +268,7 @@ class Log:
         """Returns the number of bytes that should be reserved, and the number that is."""
         size = sum(each.size for each in view.volumes.values()) + (view.head.end & OFFSET_MASK)
         path = f"{self.directory}/{RESERVE}"
-        reserved = os.stat(path).st_blocks * 512 if os.path.exists(path) else 0
+        reserved = os.stat(path).st_blocks * 512 if presence.exists(path) else 0
         return RESERVE_BYTES_MIN + min(RESERVE_BYTES_MAX, size), reserved
 
     def wants_space(self, transaction_bytes: int, *, is_used_up: bool) -> bool:
@@ -337,7 +337,7 @@ class Log:
         """Returns whether the log has never had a record. Recovery links the witness before the first one."""
         if any(volume.size for volume in present_volumes(self.directory).values()):
             return False
-        return not os.path.lexists(witness_path(self.directory))
+        return not presence.lexists(witness_path(self.directory))
 
     def _is_rebuilding(self) -> bool:
         """Returns whether a rebuild has taken a step and needs more. A short one is worth waiting for."""
@@ -395,7 +395,7 @@ class Log:
 
     def _is_complete(self, view: LogView) -> bool:
         head, volumes = view.head, read_manifest(self.fs, self.directory)
-        if not volumes or not os.access(witness_path(self.directory), os.F_OK):
+        if not volumes or not presence.exists(witness_path(self.directory)):
             return False
         try:
             for number, volume in volumes.items():
@@ -418,7 +418,7 @@ class Log:
         volume = view.volumes[end >> OFFSET_BITS]
         if view.appender is None or view.appender[0].salt != volume.salt:
             path = f"{self.directory}/{volume.name}"
-            if not os.path.exists(path):
+            if not presence.exists(path):
                 return False
             limit = min(VOLUME_BYTES_MAX, max(VOLUME_BYTES_MIN, sum(each.size for each in view.volumes.values()) // 16))
             view.appender = volume, Descriptor(self.fs.open_update(path)), limit

@@ -14,6 +14,7 @@ import os
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
@@ -39,7 +40,7 @@ class PromiseFiles(NamedTuple):
     def read(self, slot: bytes, logged: Mapping[bytes, bytes]) -> Promise | None:
         """Returns the promise in a slot. `logged` has the contents of the slots that the tail has changed."""
         content = logged.get(slot)
-        if content is None and os.access(path := self._path(slot), os.F_OK):
+        if content is None and presence.exists(path := self._path(slot)):
             content = self.fs.content(path)
         return Promise.decode(content)
 

@@ -26,7 +26,7 @@ from collections.abc import Iterator
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 
-from objstore.runtime.disk import prepared
+from objstore.runtime.disk import prepared, presence
 from objstore.runtime.disk.bad_blocks import overwrite_bad_pages, read_around
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH
 from objstore.runtime.disk.fs import Fs
@@ -150,7 +150,7 @@ class Recovery:
         """Returns at least one volume, with the actual sizes, and whether the manifest and the head describe them."""
         listed, present = read_manifest(self.fs, self._directory), present_volumes(self._directory)
         # A new log gets its head first. Without the head, nothing shows that the last volume has its full length.
-        is_lost = head is None and (listed is not None or os.path.lexists(witness_path(self._directory)))
+        is_lost = head is None and (listed is not None or presence.lexists(witness_path(self._directory)))
         if listed is None:
             is_lost |= any(volume.size for volume in present.values()) or bool(head and head.end != _EMPTY_END)
             listed = {}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -11,6 +10,7 @@ from functools import partial
 from objstore.core.errors import LockTimeout
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk import presence
 from objstore.storage.address import is_suffix
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.relinking import file_names
@@ -113,7 +113,7 @@ class PackedPartition:
         space = self._drive.key_space(self._partition, self._drive.log.view())
         if space is not None and space[0].sums(*space[1:])[0]:
             return False
-        return self._files.remove_if_empty() or (self._has_removed and not os.path.lexists(self._files.path))
+        return self._files.remove_if_empty() or (self._has_removed and not presence.lexists(self._files.path))
 
     def changed_since(self, since_ns: int) -> Iterator[str]:
         rows = self._drive.partition_rows(self._partition)

@@ -17,6 +17,7 @@ from functools import partial
 from typing import NamedTuple
 from zlib import crc32
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.bad_blocks import content_around, read_around
 from objstore.runtime.disk.finalizers import finalize
 from objstore.runtime.disk.fs import Fs
@@ -93,14 +94,14 @@ def read_manifest(fs: Fs, directory: str) -> dict[int, Volume] | None:
 
 def write_manifest(fs: Fs, directory: str, volumes: Iterable[Volume]) -> None:
     """Durably replaces the manifest. This also makes the directory entries of new volumes durable."""
-    mark = f"{ENTRIES_MARK} 0\n" if os.access(f"{directory}/{ENTRIES_MARK}", os.F_OK) else ""
+    mark = f"{ENTRIES_MARK} 0\n" if presence.exists(f"{directory}/{ENTRIES_MARK}") else ""
     lines = (mark + "".join(f"{volume.name} {volume.size}\n" for volume in sorted(volumes))).encode()
     fs.replace_file(f"{directory}/{MANIFEST}", lines + b"crc32 %08x\n" % crc32(lines))
 
 
 def note_entries(fs: Fs, directory: str) -> None:
     """Durably creates and lists ENTRIES_MARK, unless that has been done. The caller holds the log's lock."""
-    if not os.access(f"{directory}/{ENTRIES_MARK}", os.F_OK):
+    if not presence.exists(f"{directory}/{ENTRIES_MARK}"):
         os.close(fs.open_new(f"{directory}/{ENTRIES_MARK}", 0o644))
         fs.sync_directory(directory)
     is_listed = (fs.content(f"{directory}/{MANIFEST}") or b"").startswith(ENTRIES_MARK.encode())

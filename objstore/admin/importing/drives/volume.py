@@ -32,6 +32,7 @@ from objstore.admin.importing.drives.xl_meta import (
 from objstore.admin.importing.minio_admin import parsing
 from objstore.client.errors import ClientError
 from objstore.copying.errors import NotCopyable
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.minio_drives import SYSTEM_FOLDER
 from objstore.s3.protocol.target import is_bucket_name
 
@@ -247,7 +248,7 @@ def _read(drive: Path, bucket: str, path: str) -> XlMeta | str:
     except _ABSENT:
         if _is_broken_link(f"{drive}/{_file_name(bucket)}"):
             return _BROKEN_LINK
-        return OLD_FORMAT if os.path.isfile(f"{folder}/{OLD_FILE_NAME}") else XlMeta([], {})
+        return OLD_FORMAT if presence.is_file(f"{folder}/{OLD_FILE_NAME}") else XlMeta([], {})
     except OSError as error:
         return f"its {FILE_NAME} cannot be read ({error.strerror})"
     except NotCopyable as error:
@@ -261,7 +262,7 @@ def _folders_in(folder: str) -> Iterator[os.DirEntry[str]]:
             yield from (
                 entry
                 for entry in entries
-                if entry.is_dir(follow_symlinks=False) or (entry.is_symlink() and not os.path.isfile(entry.path))
+                if entry.is_dir(follow_symlinks=False) or (entry.is_symlink() and not presence.is_file(entry.path))
             )
     except _ABSENT:
         if _is_broken_link(folder.rstrip("/")):
@@ -280,8 +281,8 @@ def _scan(folder: str) -> _FolderScan | None:
 
 def _is_folder(path: str) -> bool:
     """Returns whether _folders_in() yields a path."""
-    return os.path.isdir(path) or (os.path.islink(path) and not os.path.isfile(path))
+    return presence.is_dir(path) or (presence.is_symlink(path) and not presence.is_file(path))
 
 
 def _is_broken_link(path: str) -> bool:
-    return os.path.islink(path) and not os.path.isdir(path)
+    return presence.is_symlink(path) and not presence.is_dir(path)

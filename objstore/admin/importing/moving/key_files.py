@@ -16,6 +16,7 @@ from pathlib import Path
 from objstore.admin.importing.drives.volume import key_folder
 from objstore.admin.importing.drives.xl_meta import FILE_NAME, read_xl_meta
 from objstore.copying.errors import NotCopyable
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _is_part = re.compile(r"part\.[0-9]+").fullmatch
@@ -24,7 +25,7 @@ _ABSENT = (FileNotFoundError, NotADirectoryError)
 
 def is_elsewhere(drives: Iterable[Path], bucket: str) -> bool:
     """Returns whether a bucket's folder is a link or a mount point, so that its files may belong to something else."""
-    return any(os.path.islink(drive / bucket) or os.path.ismount(drive / bucket) for drive in drives)
+    return any(presence.is_symlink(drive / bucket) or os.path.ismount(drive / bucket) for drive in drives)
 
 
 def data_directories(drives: Iterable[Path], bucket: str, key: str) -> list[str]:
@@ -53,14 +54,14 @@ def remove_key(drive: Path, bucket: str, key: str, directories: Sequence[str], f
     folder = f"{drive}/{key_folder(bucket, key)}"
     names = folder.removeprefix(f"{drive}/").split("/")
     upwards = ["/".join((str(drive), *names[:count])) for count in range(len(names), 0, -1)]
-    if any(map(os.path.islink, upwards)):
+    if any(map(presence.is_symlink, upwards)):
         return
     for path in list(_files(folder, directories)):
         fs.unlink(path)
     for name in directories:
         remove_if_empty(f"{folder}/{name}", fs)
     for path in upwards[:-1]:
-        if not remove_if_empty(path, fs) and os.path.lexists(path):
+        if not remove_if_empty(path, fs) and presence.lexists(path):
             break
 
 
@@ -75,8 +76,8 @@ def remove_if_empty(folder: str, fs: Fs) -> bool:
 
 def _files(folder: str, directories: Sequence[str]) -> Iterator[str]:
     for directory in (f"{folder}/{name}" for name in directories):
-        if not os.path.islink(directory):
+        if not presence.is_symlink(directory):
             with suppress(*_ABSENT), os.scandir(directory) as entries:
-                yield from (each.path for each in entries if _is_part(each.name) and not each.is_dir())
-    if os.path.isfile(f"{folder}/{FILE_NAME}"):
+                yield from (entry.path for entry in entries if _is_part(entry.name) and not entry.is_dir())
+    if presence.is_file(f"{folder}/{FILE_NAME}"):
         yield f"{folder}/{FILE_NAME}"

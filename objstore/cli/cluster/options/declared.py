@@ -29,6 +29,7 @@ from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.core.errors import DomainError
 from objstore.core.events.targets import EventTarget
 from objstore.node.secret_files import DECLARED_FILE
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _LOCAL_SECRET = "console.openid_client_secret_file"
@@ -140,5 +141,5 @@ def _write(directory: ClusterDirectory, record: Mapping[str, Any]) -> None:
 def _write_if_changed(directory: ClusterDirectory, name: str, text: str) -> None:
     """Writes a file in DIR/etc. An unchanged one is not written, so that a node with a full drive can start."""
     path, content = directory.etc / name, f"{text}\n".encode()
-    if not path.exists() or path.read_bytes() != content:
+    if not presence.exists(path) or path.read_bytes() != content:
         Fs().replace_file(str(path), content, 0o600)

@@ -37,6 +37,7 @@ from objstore.cluster.local.servers import PROXY_NODE, scan_server
 from objstore.config.site import SiteFile
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.events import EventQueueError
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import unless_full
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
@@ -132,7 +133,7 @@ class BucketCreation:
 
     def program(self) -> Program | None:
         """Returns the Program, or None once the buckets exist. Only the first start waits for it, not a reload."""
-        if not self._directory.buckets_pending.exists():
+        if not presence.exists(self._directory.buckets_pending):
             return None
         wait_s, self._wait_s = self._wait_s, 0.0
         return Program(ROLE, PROXY_NODE, lambda worker: self._run(worker, wait_s), runs_once=True)

@@ -19,6 +19,7 @@ from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.cluster.setup.ini_defaults import set_defaults
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT, read_ini
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.server_certificate import UnusableCertificate, load_pair
 
@@ -110,9 +111,9 @@ def _names(text: str) -> list[str]:
 
 
 def _refuse_to_overwrite(files: SelfSignedFiles) -> None:
-    if not files.names.exists():
+    if not presence.exists(files.names):
         for path in (files.certificate, files.key, files.authority, files.authority_key):
-            if path.exists():
+            if presence.exists(path):
                 raise CommandError(f"{path} was not created by --tls-self-signed; move it away, or use --tls-cert")
 
 
@@ -135,7 +136,7 @@ def _setting(conf: Path, key: str) -> str:
 def _save(directory: ClusterDirectory, *paths: str) -> None:
     """Sets cert_file and key_file. A path inside the directory is saved relative to it, so that it can be moved."""
     for conf in (directory.proxy_conf, directory.console_conf):
-        if conf.exists():
+        if presence.exists(conf):
             here = read_ini(conf).here
             values = [
                 f"%(here)s/{os.path.relpath(path, here)}" if Path(path).is_relative_to(directory.root) else path

@@ -24,6 +24,7 @@ from objstore.authz.bucket_grants import with_account
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import IniFile, read_ini
 from objstore.config.settings import SettingProblem
+from objstore.runtime.disk import presence
 
 PREFIXES = ("user_", "user64_")
 ADMIN = ".admin"
@@ -192,7 +193,7 @@ class SectionSource:
 
 
 def _signature(path: Path) -> FileFingerprint:
-    files = sorted(path.glob("*.conf")) if path.is_dir() else [path]
+    files = presence.matching(path, "*.conf") if presence.is_dir(path) else [path]
     return tuple((status.st_mtime_ns, status.st_size, status.st_ino) for status in map(os.stat, files))
 
 

@@ -26,7 +26,6 @@ from __future__ import annotations
 
 import logging
 import math
-import os
 import random
 import time
 from collections import Counter
@@ -64,6 +63,7 @@ from objstore.ring.part_powers import part_powers
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
@@ -167,7 +167,7 @@ class ObjectAuditor:
         scans = PolicyScans(self._fs, self._clock, self._engines[policy_index], device, policy_index, directory)
         modes = [AuditMode.EMPTY_ONES, AuditMode.ALL] if self._settings.zero_byte_files_per_second else [AuditMode.ALL]
         cycle = None
-        if scope.partitions is None and os.path.isdir(directory):
+        if scope.partitions is None and presence.is_dir(directory):
             cycle = self._cycles.open(directory, lambda: str(self._part_power(policy_index)))
         scans.open(cycle, modes, scope, self._shuffle)
         return scans

@@ -18,7 +18,6 @@ removed. See doc/formats/replication.md.
 from __future__ import annotations
 
 import logging
-import os
 import random
 from collections import Counter, deque
 from collections.abc import Iterator, Mapping, Sequence
@@ -63,6 +62,7 @@ from objstore.replication.objects.plan import differing, role_of
 from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -214,7 +214,7 @@ class ObjectReplicator:
             if scope.partitions is None and scope.has_policy(policy_index):
                 try:
                     drive = DriveDirectories(self.devices.path(device))
-                    if self.here.id_of(ring, device) is not None or os.path.isdir(drive.data(policy_index)):
+                    if self.here.id_of(ring, device) is not None or presence.is_dir(drive.data(policy_index)):
                         job = RelinkJob(
                             f"{place(device, policy_index)}: relink", device, policy_index, ring.power_state, drive.path
                         )

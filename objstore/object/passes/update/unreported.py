@@ -10,7 +10,6 @@ container already has changes nothing there. The marker is removed after all row
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass
@@ -18,6 +17,7 @@ from itertools import islice
 
 from objstore.core.hashing import HashSecrets
 from objstore.object.updates.stored_row import stored_values
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import CONTENT_TYPE, Engines, StoredPartition, placement_of
@@ -111,7 +111,7 @@ class UnreportedRows:
         """Stores a row, unless it is already pending. The existing file may hold more: the replicas that have it, and
         values from the request."""
         digest = self.secrets.hash_path(row.account, row.container, row.obj)
-        if os.path.exists(pending.path_of(self.layout, policy_index, digest, row.changed_at)):
+        if presence.exists(pending.path_of(self.layout, policy_index, digest, row.changed_at)):
             return False
         update = DeferredUpdate(row.op, row.account, row.container, row.obj, row.headers())
         pending.save_update(self.fs, self.layout, policy_index, digest, row.changed_at, update)
