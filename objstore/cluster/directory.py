@@ -104,6 +104,11 @@ class ClusterDirectory:
         return presence.is_dir(self.etc)
 
     @property
+    def is_disposable(self) -> bool:
+        """Whether `objstore server` keeps this directory off its drives, and expects to lose it with its container."""
+        return self.root.name.startswith(f"{ON_DRIVE}-")
+
+    @property
     def swift_conf(self) -> Path:
         return self.etc / "swift.conf"
 

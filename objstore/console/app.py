@@ -16,6 +16,7 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import nullcontext
 from pathlib import Path
 from typing import cast
 from urllib.parse import urlsplit
@@ -58,6 +59,7 @@ from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import JSON
 from objstore.middleware.monitoring.activity.recorder import NodeRecorder
 from objstore.middleware.signed.tempurl_signature import signed_query
+from objstore.node.durable_changes import changes_on_drives
 from objstore.runtime.disk import presence
 from objstore.runtime.green import ThreadPool, monotonic
 
@@ -203,7 +205,9 @@ class ConsoleApp:
             notes.action = ""  # The polls that follow a search would fill every trace and the audit log.
 
         def run() -> object:
-            with journal.collecting() as changes:
+            is_read = request.method in ("GET", "HEAD")
+            durable = nullcontext() if is_read else changes_on_drives(admin_request.directory, _log.warning)
+            with journal.collecting() as changes, durable:
                 try:
                     return handler(admin_request)
                 finally:

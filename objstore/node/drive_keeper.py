@@ -3,7 +3,10 @@
 The supervisor runs one pass when it starts, reloads or stops. In between, a thread runs them in the process of which
 every directory has exactly one: the agent, or the steps of ring changes.
 
-A pass also records the hardware of each usable drive (cluster/status/hardware.py).
+A command that changes DIR/etc does not wait for that thread, but copies the change itself (durable_changes.py).
+
+A pass also records the hardware of each usable drive (cluster/status/hardware.py), and closes its folders to other
+users.
 
 A configuration that could not be started is not copied. In particular, the copies outlive a deletion of DIR.
 Neither is one with a damaged file, which a pass restores from the drives instead.
@@ -29,13 +32,14 @@ from objstore.cluster.formation.secret import read_key
 from objstore.cluster.health.preflight import ring_problems
 from objstore.cluster.local.identity import inspecting_guards
 from objstore.cluster.local.servers import read_servers, recon_directories
-from objstore.cluster.recovery.drive_copies import CopyWriter, EtcSnapshot
-from objstore.cluster.recovery.drive_places import node_places, remember_links
+from objstore.cluster.recovery.drive_copies import CopyResult, CopyWriter, EtcSnapshot, read_record
+from objstore.cluster.recovery.drive_places import NodePlaces, has_outside_drives, node_places, remember_links
 from objstore.cluster.recovery.etc_files import EtcSignature, NotCopied, signature_of
 from objstore.cluster.recovery.etc_repair import restore_files
 from objstore.cluster.recovery.recovery_key import FILE_NAME as RECOVERY_KEY
 from objstore.cluster.recovery.recovery_key import is_well_formed, read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import SealingSecret
+from objstore.cluster.recovery.survey import survey
 from objstore.cluster.setup.linked_drives import adopt_replacement
 from objstore.cluster.status.hardware import HardwareRecorder
 from objstore.cluster.trust.live_traffic import read_policy
@@ -49,7 +53,8 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.process import expendable
+from objstore.runtime.disk.secret_modes import close_drive
+from objstore.runtime.process import expendable, lock
 from objstore.runtime.process.worker import Program, Worker
 
 _POLL_S = 1.0
@@ -58,6 +63,8 @@ _POLLS_PER_PASS = 5
 """The drives are checked at this interval even if nothing has changed, because they may return or be replaced."""
 _DRIVES_S, _SUPERVISOR_S = 10.0, 1.0
 """How long a pass waits for the drives, in the thread and in the supervisor."""
+_CHANGE_DEADLINES_S = (1.0, 3.0, 10.0)
+"""How long each attempt to copy a change waits. They end once most drives have it, so a hung one costs little."""
 _SMALL_BYTES = 1 << 18
 """Every pass verifies the files up to this size. Large rings and builders are verified before they are copied."""
 _log = logging.getLogger("objstore.drives")
@@ -109,6 +116,49 @@ def keep_now(directory: ClusterDirectory) -> list[str]:
     return problems
 
 
+def first_copy_problems(directory: ClusterDirectory) -> list[str]:
+    """Returns why a disposable directory must not serve: no drive has a copy of its secrets, without which no object
+    could be found again. This also works in a process that must have no threads."""
+    if not directory.is_disposable:
+        return []
+    paths = [path for node in node_places(directory) for path in node.paths]
+    if any(drive.copy for drive in survey(paths, _SUPERVISOR_S).values()):
+        return []
+    is_safe, problems = expendable.result_of(partial(_copy_patiently, directory))
+    return [] if is_safe else [*problems, "the cluster is not started, because its secrets would be lost with it"]
+
+
+def copy_change(directory: ClusterDirectory) -> tuple[bool, list[str]]:
+    """Copies DIR/etc as it is now. Returns False if the drives need it and none has it, and the problems."""
+    try:
+        nodes, record = node_places(directory), read_record(directory)
+        # Without a record, DIR/etc is a backup, which the next start will examine.
+        if record is None or not has_outside_drives(directory, nodes):
+            return True, []
+        if not lock.is_held(directory.run):
+            found = survey([path for node in nodes for path in node.paths], _DRIVES_S)
+            if any(each.copy and each.copy.generation > record.generation for each in found.values()):
+                return False, ["the drives have a newer configuration than this directory; start it to restore that"]
+    except (DomainError, ConfigError, OSError) as error:
+        return False, [_not_copied(error)]
+    return _copy_patiently(directory)
+
+
+def _copy_patiently(directory: ClusterDirectory) -> tuple[bool, list[str]]:
+    result, problems = CopyResult([], {}), []
+    for deadline_s in _CHANGE_DEADLINES_S:
+        try:
+            nodes = node_places(directory)
+            drives = {path: is_usable for _, path, is_usable in _drives_of(nodes)}
+            result = _new_writer(directory, nodes)[1].write(drives, deadline_s)
+            problems = _stale(result) or ([] if result.current else ["no drive is usable"])
+            if 2 * len(result.current) > len(drives):
+                break
+        except (DomainError, ConfigError, OSError) as error:  # Another change may have overlapped.
+            problems = [_not_copied(error)]
+    return bool(result.current), problems
+
+
 def with_keeper(program: Program, directory: ClusterDirectory) -> Program:
     """Returns a Program that also runs the passes and the progress monitor. Their threads may end at any moment."""
 
@@ -128,6 +178,8 @@ class DriveKeeper:
         self._signature: EtcSignature | None = None
         self._writer: CopyWriter | None = None
         self._drives: dict[Path, Callable[[], bool]] = {}
+        self._open_folders: dict[Path, list[str]] = {}
+        """The problems of close_drive(), which runs once for each drive."""
 
     def run_forever(self) -> None:
         logged: list[str] = []
@@ -146,14 +198,13 @@ class DriveKeeper:
         """Updates the drives, and returns a message for each problem."""
         try:
             restored, failed = self._repair()
-            problems = {} if failed else self._current_writer().write(self._drives, deadline_s)
-            stale = [f"{drive}: its copy of the configuration is not updated: {why}" for drive, why in problems.items()]
-            return [*restored, *failed, *stale]
+            stale = [] if failed else _stale(self._current_writer().write(self._drives, deadline_s))
+            return [*restored, *failed, *stale, *(text for each in list(self._open_folders.values()) for text in each)]
         except (DomainError, ConfigError, OSError) as error:
-            return [f"the configuration is not copied to the drives: {error}"]
+            return [_not_copied(error)]
         except Exception as error:  # A failed pass must neither end the loop nor prevent a start.
             _log.exception("unexpected error")
-            return [f"the configuration is not copied to the drives: {error!r}"]
+            return [_not_copied(repr(error))]
 
     def _repair(self) -> tuple[list[str], list[str]]:
         """Restores damaged files. Only a start restores a missing one, because DIR may be about to be deleted."""
@@ -173,22 +224,51 @@ class DriveKeeper:
         if self._writer is not None and signature_of(directory.etc) == self._signature:
             return self._writer
         nodes = node_places(directory)
-        remember_links(directory, nodes, Fs())
-        signature = signature_of(directory.etc)
-        _require_usable(directory)
-        secrets = list(directory_secrets(directory))
-        writer = CopyWriter(directory, EtcSnapshot.take(directory.etc, signature), secrets, Fs())
-        with suppress(OSError):  # A full directory keeps its older record, to which later changes are edits.
-            record_checksums(directory.etc, signature, Fs())
+        signature, writer = _new_writer(directory, nodes)
         self._drives, caches = {}, recon_directories(directory)
-        for node in nodes:
-            guards = inspecting_guards(node.servers)
-            mount_check = any(server.settings.mount_check for server in node.servers)
-            for path in node.paths:
-                recorder = HardwareRecorder(path, caches.get(node.name, directory.cache(node.name)))
-                self._drives[path] = partial(_is_usable, directory, path, mount_check, guards, recorder)
+        for node, path, is_usable in _drives_of(nodes):
+            recorder = HardwareRecorder(path, caches.get(node, directory.cache(node)))
+            self._drives[path] = partial(self._tend, path, is_usable, recorder)
         self._signature, self._writer = signature, writer
         return writer
+
+    def _tend(self, drive: Path, is_usable: Callable[[], bool], recorder: HardwareRecorder) -> bool:
+        """Does the pass's other work on a drive, and returns whether the drive is usable."""
+        if adopt_replacement(drive, self._directory):
+            _log.info("device=%s: an empty file system is mounted in the drive's place, and will be filled", drive.name)
+        recorder.observe(is_usable=(usable := is_usable()))
+        if usable and drive not in self._open_folders:
+            self._open_folders[drive] = close_drive(drive)
+        return usable
+
+
+def _new_writer(directory: ClusterDirectory, nodes: Sequence[NodePlaces]) -> tuple[EtcSignature, CopyWriter]:
+    """Returns the present state of DIR/etc, and its writer. Raises DomainError, ConfigError or OSError."""
+    remember_links(directory, nodes, Fs())
+    signature = signature_of(directory.etc)
+    _require_usable(directory)
+    secrets = list(directory_secrets(directory))
+    writer = CopyWriter(directory, EtcSnapshot.take(directory.etc, signature), secrets, Fs())
+    with suppress(OSError):  # A full directory keeps its older record, to which later changes are edits.
+        record_checksums(directory.etc, signature, Fs())
+    return signature, writer
+
+
+def _drives_of(nodes: Sequence[NodePlaces]) -> Iterator[tuple[str, Path, Callable[[], bool]]]:
+    """Yields each drive with the name of its node, and a function that returns whether its servers may use it."""
+    for node in nodes:
+        guards = inspecting_guards(node.servers)
+        mount_check = any(server.settings.mount_check for server in node.servers)
+        for path in node.paths:
+            yield node.name, path, partial(_is_usable, path, mount_check, guards)
+
+
+def _stale(result: CopyResult) -> list[str]:
+    return [f"{drive}: its copy of the configuration is not updated: {why}" for drive, why in result.problems.items()]
+
+
+def _not_copied(cause: object) -> str:
+    return f"the configuration is not copied to the drives: {cause}"
 
 
 def _require_usable(directory: ClusterDirectory) -> None:
@@ -209,12 +289,6 @@ def _require_usable(directory: ClusterDirectory) -> None:
         raise NotCopied(problems[0])
 
 
-def _is_usable(
-    directory: ClusterDirectory, drive: Path, mount_check: bool, guards: list[DriveGuard], recorder: HardwareRecorder
-) -> bool:
-    if adopt_replacement(drive, directory):
-        _log.info("device=%s: an empty file system is mounted in the drive's place, and will be filled", drive.name)
+def _is_usable(drive: Path, mount_check: bool, guards: list[DriveGuard]) -> bool:
     is_present = is_mounted(drive) if mount_check else presence.is_usable_dir(drive)
-    is_usable = is_present and not any(guard.problem(drive.name) for guard in guards)
-    recorder.observe(is_usable=is_usable)
-    return is_usable
+    return is_present and not any(guard.problem(drive.name) for guard in guards)

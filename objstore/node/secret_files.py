@@ -1,4 +1,5 @@
-"""The files with secrets that objstore generates in DIR/etc, and the repair of their modes at each start."""
+"""The files with secrets that objstore generates in DIR/etc, the private folders of DIR, and the repair of their modes
+at each start."""
 
 from __future__ import annotations
 
@@ -16,7 +17,7 @@ from objstore.cluster.setup.root_key import KEYMASTER_FILE
 from objstore.cluster.trust import rsync_access
 from objstore.config.generated_keys import is_generated
 from objstore.runtime.disk import presence
-from objstore.runtime.disk.secret_modes import restrict_to_owner
+from objstore.runtime.disk.secret_modes import close_folder, restrict_to_owner
 
 DECLARED_FILE = "declared.json"
 """The settings that `objstore server` has taken from MinIO's variables."""
@@ -31,6 +32,7 @@ _NAMES = (
     rsync_access.SECRETS_FILE,
     secret.FILE_NAME,
 )
+_PRIVATE_FOLDERS = ("nodes", "drives", "log", "cache")
 
 
 def secret_files(directory: ClusterDirectory) -> Iterator[Path]:
@@ -45,6 +47,7 @@ def secret_files(directory: ClusterDirectory) -> Iterator[Path]:
 
 
 def repair_modes(directory: ClusterDirectory) -> list[str]:
-    """Restricts each file that other users can access to its owner, and returns the messages for the user."""
-    results = map(restrict_to_owner, secret_files(directory))
+    """Restricts what other users can access to its owner, and returns the messages for the user."""
+    results = [*map(restrict_to_owner, secret_files(directory))]
+    results += [(False, close_folder(directory.root / name)) for name in _PRIVATE_FOLDERS]
     return [f"{'note' if is_protected else 'warning'}: {text}" for is_protected, text in results if text]

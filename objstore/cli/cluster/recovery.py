@@ -89,10 +89,9 @@ def announce_recovery_key(directory: ClusterDirectory, terminal: Terminal, *, sh
             return
         key = create_recovery_key(directory.etc, Fs())
         kinds = {each.kind: len(each.value) for each in directory_secrets(directory)}
-        paths = [path for node in drive_places.node_places(directory) for path in node.paths]
+        if not drive_places.has_outside_drives(directory, drive_places.node_places(directory)):
+            return
     except OSError, ConfigError:  # A full directory must start, and the start reports invalid files.
-        return
-    if all(path.is_relative_to(directory.root) and not presence.is_symlink(path) for path in paths):
         return
     command = shlex.join([terminal.environ.get("OBJSTORE_COMMAND", "objstore"), "recovery-key", str(directory.root)])
     terminal.say(

@@ -140,6 +140,8 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
         is_restored = recovery.recover(directory, arguments.drives or (), terminal, has_peers=bool(arguments.peers))
     if lone_secret and not owner_key.is_owners_secret(directory, lone_secret):
         pair = owner_key.chosen_pair(terminal.environ)  # A new secret key needs an access key, so this refuses it.
+    if pair is None and not lone_secret and not (directory.exists and lock.is_held(directory.run)):
+        owner_key.refuse_missing_pair(directory, replaces_minio="replaces_minio" in arguments)
     if arguments.peers and (code := peers.prepare(directory, arguments, terminal, is_restored=is_restored)) is not None:
         return code
     if not directory.exists:
@@ -296,6 +298,8 @@ def supervise(
             raise CannotStart(lines)
         for note in [*notes, *drive_keeper.keep_now(directory)]:
             _log.warning("%s", note)
+        if lines := drive_keeper.first_copy_problems(directory):
+            raise CannotStart(lines)
         if not has_console:
             servers = [server for server in servers if server.role != "console"]
         try:
@@ -416,7 +420,7 @@ def _check_writable(directory: ClusterDirectory) -> None:
     try:
         if not is_exhausted(directory.root):  # A cluster serves reads without writing to its directory.
             check_directory(directory.root, Fs(), ESSENTIAL)
-        directory.log.mkdir(exist_ok=True)
+        directory.log.mkdir(mode=0o700, exist_ok=True)
         directory.run.mkdir(mode=0o700, exist_ok=True)
     except InitError as error:
         raise CommandError(str(error)) from None

@@ -35,6 +35,9 @@ example:
   objstore server /mnt/d{1...4}                  erasure coding, with MinIO's parity for that many drives
   objstore server http://node{1...4}/data        on each of four machines, with the same root keys
 
+MINIO_ROOT_USER and MINIO_ROOT_PASSWORD set the root keys, and every later start then needs them too. Without them, a
+new store generates its keys, which objstore env shows.
+
 The command runs objstore up in the foreground with MinIO's defaults. The drives alone are enough for the next start,
 so they hold the cluster's secrets unless --dir is given. Other commands accept a drive as DIR. The command reads
 MinIO's common variables and those of objstore up, and warns of every other MINIO_* variable. Each folder on a drive
@@ -46,7 +49,6 @@ copied, and continue tries those items again. Without space for a copy, the valu
 once its copy is verified, which ends the way back to MinIO; move-partial combines both.
 """
 _PORT, _CONSOLE_PORT, _EVERYWHERE = 9000, 9001, "0.0.0.0"
-_DEFAULT_KEY = "minioadmin"
 _ACCESS_KEY, _SECRET_KEY = owner_key.VARIABLES[0]
 _REFUSED = {
     "--ftp": "objstore has no FTP server",
@@ -125,7 +127,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
     # The translation of each option of `up` is its variable, which also applies to an existing cluster.
     environ = {"OBJSTORE_LOG": "stdout", **{name: value for name, value in terminal.environ.items() if value}}
-    environ |= _keys(variables, environ, warn, has_peers=bool(given.peers))
+    environ |= _keys(variables, environ, warn, has_peers=bool(given.peers), takes_over=pending_import is not None)
     if place and place.recovery_key and not secret(environ, RECOVERY_VARIABLE):
         environ[RECOVERY_VARIABLE] = place.recovery_key
     environ |= _addresses(arguments, variables, environ, given.port)
@@ -176,8 +178,13 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     return up.run(options, terminal, declaration)
 
 
-def _keys(variables: MinioVariables, environ: Mapping[str, str], warn: Warn, *, has_peers: bool) -> dict[str, str]:
-    """Returns the variables for the owner's keys, and for the secret that the peers derive from them."""
+def _keys(
+    variables: MinioVariables, environ: Mapping[str, str], warn: Warn, *, has_peers: bool, takes_over: bool
+) -> dict[str, str]:
+    """Returns the variables for the owner's keys, and for the secret that the peers derive from them.
+
+    Without any, `up` generates the keys of a new cluster. Raises CommandError.
+    """
     given = {name: variables.exact(name) for names in owner_key.VARIABLES[1:] for name in names}
     own = {name: value for name, value in environ.items() if name.startswith("OBJSTORE_")}
     if owner_key.lone_secret(own):
@@ -187,12 +194,21 @@ def _keys(variables: MinioVariables, environ: Mapping[str, str], warn: Warn, *, 
     files = {f"{_ACCESS_KEY}_FILE": str(SECRETS / "access_key"), f"{_SECRET_KEY}_FILE": str(SECRETS / "secret_key")}
     if pair is None and all(map(presence.exists, files.values())):
         pair = owner_key.chosen_pair(files)
-    key_id, key = (_DEFAULT_KEY, _DEFAULT_KEY) if pair is None else (pair.id, pair.secret)
-    if key == _DEFAULT_KEY:
-        warn("warning: the root keys are the well-known defaults; set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD")
-    found = {_ACCESS_KEY: key_id, _SECRET_KEY: key} | dict.fromkeys(files, "")
-    if has_peers and not given_secret(environ):
-        found[SECRET_VARIABLE] = f"the root keys\n{key_id}\n{key}\n."
+    needs_secret = has_peers and not given_secret(environ)
+    if pair is None:
+        if needs_secret:
+            raise CommandError(f"several hosts need the same root keys; set {owner_key.MINIO_PAIR} on each")
+        if takes_over:
+            raise CommandError(
+                f"MinIO's clients and users depend on its root keys; set {owner_key.MINIO_PAIR} as MinIO had them, or "
+                f"to {owner_key.WELL_KNOWN_KEY} if it had none"
+            )
+        return {}
+    if pair.secret == owner_key.WELL_KNOWN_KEY:
+        warn(f"warning: the root keys are the well-known defaults; choose others in {owner_key.MINIO_PAIR}")
+    found = {_ACCESS_KEY: pair.id, _SECRET_KEY: pair.secret} | dict.fromkeys(files, "")
+    if needs_secret:
+        found[SECRET_VARIABLE] = f"the root keys\n{pair.id}\n{pair.secret}\n."
     return found
 
 

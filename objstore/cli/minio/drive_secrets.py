@@ -45,7 +45,7 @@ def _problem(directory: ClusterDirectory, data: Path) -> str:
         copy = read_copy(data)
         if copy is None or copy.header.digest != EtcSnapshot.take(directory.etc).header.digest:
             return "it has no current copy of the configuration"
-        if directory.root.name.startswith(f"{ON_DRIVE}-"):
+        if directory.is_disposable:
             secrets = [recovery_secret(key) for key in [recovery_key_on(data.parent)] if key]
         else:  # With --dir, the recovery key would be lost with the directory, but the operator has the root key.
             is_on_drive = directory.root.name == ON_DRIVE

@@ -7,6 +7,9 @@ DIR/etc/.generation repeats the generation. If it is earlier, DIR/etc has been r
 count as a change. A DIR/etc that a recovery has set aside is marked instead, because putting it back is deliberate.
 
 A generation is the time of a change in microseconds, and at least one more than the previous generation.
+
+Several processes write copies: the node, and each command that has changed DIR/etc. A snapshot gets its generation
+under a lock of DIR, and only while DIR/etc still equals it. A drive's copy is never replaced by an earlier generation.
 """
 
 from __future__ import annotations
@@ -89,6 +92,7 @@ class EtcSnapshot:
 
     header: CopyHeader
     files: bytes = field(repr=False)
+    signature: EtcSignature = field(repr=False)
 
     @classmethod
     def take(cls, etc: Path, signature: EtcSignature | None = None) -> EtcSnapshot:
@@ -101,8 +105,9 @@ class EtcSnapshot:
                 raise NotCopied("this node is not a member of its cluster")
             node = me.id
         key = read_recovery_key(etc).encode()
-        files = etc_files.encoded(etc, signature or etc_files.signature_of(etc))
-        return cls(CopyHeader(cluster, node, certificate, 0, hmac.digest(key, files, "sha256").hex()), files)
+        signature = signature or etc_files.signature_of(etc)
+        files = etc_files.encoded(etc, signature)
+        return cls(CopyHeader(cluster, node, certificate, 0, hmac.digest(key, files, "sha256").hex()), files, signature)
 
     def is_origin_of(self, other: CopyHeader) -> bool:
         """Returns whether a copy is one of this directory, and not of another node or an earlier directory.
@@ -126,6 +131,13 @@ class _Copy:
         return seal(self.header, zlib.compress(self.files), self.secrets)
 
 
+class CopyResult(NamedTuple):
+    """The drives that have the snapshot, and the reason for each usable one that has not."""
+
+    current: list[Path]
+    problems: dict[Path, str]
+
+
 class CopyWriter:
     """Brings the copies of one snapshot to drives. It reads a drive's copy again only if its file has changed."""
 
@@ -139,8 +151,8 @@ class CopyWriter:
         self._copy: _Copy | None = None
         self._known: dict[Path, tuple[tuple[int, ...], CopyHeader | None]] = {}
 
-    def write(self, drives: Mapping[Path, Callable[[], bool]], deadline_s: float) -> dict[Path, str]:
-        """Updates the drives, and returns why any of them keeps an outdated copy. Raises NotCopied or OSError.
+    def write(self, drives: Mapping[Path, Callable[[], bool]], deadline_s: float) -> CopyResult:
+        """Updates the drives. Raises NotCopied, LockTimeout or OSError.
 
         drives: For each drive, a function that returns whether its servers may use it. The others are skipped.
         deadline_s: The time for reading the drives, and again for writing them.
@@ -148,8 +160,11 @@ class CopyWriter:
         calls = {str(drive): partial(self._read, drive, is_usable) for drive, is_usable in drives.items()}
         held = {Path(drive): found[0] for drive, found in call_on_drives(calls, deadline_s).items() if found}
         if not held:
-            return {}
-        copy = self._copy = self._copy or self._next_copy([header for header in held.values() if header])
+            return CopyResult([], {})
+        if self._copy is None:
+            with self._fs.lock_directory(str(self._directory.root), deadline_s):
+                self._copy = self._next_copy([header for header in held.values() if header])
+        copy = self._copy
         problems, outdated = {}, []
         for drive, header in held.items():
             if header == copy.header:
@@ -160,13 +175,16 @@ class CopyWriter:
                 problems[drive] = "it has changes that this directory lacks, which the next start will save"
             else:
                 outdated.append(drive)
-        writes = {str(drive): partial(self._write, drive, copy.data) for drive in outdated}
+        writes = {str(drive): partial(self._write, drive, copy.header, copy.data) for drive in outdated}
         results = call_on_drives(writes, deadline_s)
         problems |= {drive: results.get(str(drive), "it does not respond") for drive in outdated}
-        return {drive: problem for drive, problem in problems.items() if problem}
+        problems = {drive: problem for drive, problem in problems.items() if problem}
+        return CopyResult([drive for drive in held if drive not in problems], problems)
 
     def _next_copy(self, held: Sequence[CopyHeader]) -> _Copy:
         """Chooses and records the snapshot's generation."""
+        if etc_files.signature_of(self._directory.etc) != self._snapshot.signature:
+            raise NotCopied(f"{self._directory.etc} is being changed")
         own, record = self._snapshot.header, read_record(self._directory)
         newest = max(held, key=lambda header: header.generation, default=None)
         if record is None and newest is not None:
@@ -195,7 +213,7 @@ class CopyWriter:
         except OSError, UnusableCopy:
             return [None]
 
-    def _write(self, drive: Path, data: bytes) -> str:
+    def _write(self, drive: Path, header: CopyHeader, data: bytes) -> str:
         """Replaces a drive's copy atomically, and returns "" or the cause of a failure."""
         path = drive / COPY_PATH
         try:
@@ -204,7 +222,9 @@ class CopyWriter:
             with self._fs.lock_directory(str(path.parent), _LOCK_S):
                 for leftover in path.parent.glob(f".{path.name}.*"):
                     leftover.unlink()
-                self._fs.replace_file(str(path), data, 0o600)
+                (found,) = self._read(drive, lambda: True)
+                if found is None or (found.generation <= header.generation and found != header):
+                    self._fs.replace_file(str(path), data, 0o600)
             self._fs.sync_directory(str(drive))
         except OSError as error:
             return error.strerror or str(error)

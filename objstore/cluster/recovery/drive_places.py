@@ -71,6 +71,12 @@ def node_places(directory: ClusterDirectory) -> list[NodePlaces]:
     return found
 
 
+def has_outside_drives(directory: ClusterDirectory, nodes: Sequence[NodePlaces]) -> bool:
+    """Returns whether any drive could outlast the directory, because it is not just a folder in it."""
+    paths = (path for node in nodes for path in node.paths)
+    return any(not path.is_relative_to(directory.root) or presence.is_symlink(path) for path in paths)
+
+
 def _members(directory: ClusterDirectory, server: ServerFile) -> dict[str, bool]:
     with suppress(members.MembersError):  # The start reports this file.
         known, (host, port) = members.read(directory.etc), server.address

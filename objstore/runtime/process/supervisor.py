@@ -39,6 +39,7 @@ from typing import Any
 
 from objstore import __version__
 from objstore.runtime.disk.finalizers import note_event_loop
+from objstore.runtime.disk.secret_modes import close_new_files
 from objstore.runtime.net.listen import Address, CannotListen, listen
 from objstore.runtime.process import current
 from objstore.runtime.process.control import ControlServer, Message
@@ -321,6 +322,7 @@ class Supervisor:
         code, worker = 1, None
         try:
             current.die_with_parent(parent_pid)
+            close_new_files()
             current.set_title(program.role, program.node, self._options.title)
             signal.signal(signal.SIGCHLD, signal.SIG_DFL)
             sockets = self._close_inherited_descriptors(program)

@@ -11,6 +11,7 @@ from objstore.admin.users.user_file import UserError
 from objstore.cli.environment import minio_variables, secret
 from objstore.cli.terminal import CommandError
 from objstore.cluster.directory import ClusterDirectory
+from objstore.config.errors import ConfigError
 from objstore.core.errors import LockTimeout
 from objstore.middleware.auth.tempauth.access_keys import KeyPair, chosen_id_problem, chosen_secret_problem
 from objstore.runtime.disk.fs import Fs
@@ -21,6 +22,9 @@ VARIABLES = (
     ("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"),
 )
 """The names of the access key and the secret key. The first pair of which one is set applies."""
+MINIO_PAIR = " and ".join(VARIABLES[1])
+WELL_KNOWN_KEY = "minioadmin"
+"""MinIO's default for both keys."""
 
 
 def chosen_pair(environ: Mapping[str, str]) -> KeyPair | None:
@@ -57,6 +61,29 @@ def is_owners_secret(directory: ClusterDirectory, key: str) -> bool:
     if not (directory.exists and directory.has_proxy):
         return False
     return any(each.is_owners and each.secret == key for each in AccessKeyFile.open(directory, Fs()).pairs())
+
+
+def refuse_missing_pair(directory: ClusterDirectory, *, replaces_minio: bool) -> None:
+    """Raises CommandError if an existing cluster must not start without keys in the environment.
+
+    With MinIO's command line, the variables are the source of the keys, so their absence is an accident.
+    """
+    if not (directory.exists and directory.has_proxy):
+        return
+    try:
+        chosen = [each for each in AccessKeyFile.open(directory, Fs()).pairs() if each.is_chosen]
+    except ConfigError:  # The proxy has no users of its own, or the start reports the file.
+        return
+    names = MINIO_PAIR if replaces_minio else f"{' and '.join(VARIABLES[0])} (or {MINIO_PAIR})"
+    if any(each.secret == WELL_KNOWN_KEY for each in chosen):
+        raise CommandError(
+            f"this store has the well-known root keys {WELL_KNOWN_KEY}, with which anyone can read it; set {names} to "
+            f"new keys, or to {WELL_KNOWN_KEY} to keep them"
+        )
+    if chosen and replaces_minio:
+        raise CommandError(
+            f"this store has its root keys from {names}, which are not set; set both, also to new values"
+        )
 
 
 def other_minio_variables(environ: Mapping[str, str]) -> list[str]:
