@@ -47,10 +47,13 @@ def test_coming_from_minio_moves_a_bucket_and_a_user_and_takes_over_the_port(mac
     machine.path[1:1] = [tools.from_conda_forge("minio", MINIO).parent, tools.from_conda_forge("mc", MC).parent]
     body = os.urandom(20_000_000)
     (machine.home / "cat.jpg").write_bytes(body)
-    minio, output = machine.start("minio server ~/minio --address 127.0.0.1:9000 --console-address 127.0.0.1:9001")
+    minio, output = machine.start(
+        "env MINIO_ROOT_USER=admin MINIO_ROOT_PASSWORD=your-root-password "
+        "minio server ~/minio --address 127.0.0.1:9000 --console-address 127.0.0.1:9001"
+    )
     until(lambda: "API: " in output.read_text(), "MinIO")
     machine.run("""
-        export MC_HOST_before=http://minioadmin:minioadmin@127.0.0.1:9000
+        export MC_HOST_before=http://admin:your-root-password@127.0.0.1:9000
         mc ready before
         mc mb --with-versioning before/photos
         mc anonymous set download before/photos

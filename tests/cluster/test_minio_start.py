@@ -47,7 +47,7 @@ def ours(tmp_path):
 
 @pytest.fixture(scope="module", params=BOTH)
 def plain(request, tmp_path_factory):
-    """A server without any variable, on a drive with the folder `photos`."""
+    """A server with the default keys and no other variable, on a drive with the folder `photos`."""
     folder = tmp_path_factory.mktemp("plain")
     (folder / "data/photos").mkdir(parents=True)
     with Container(request.param, folder) as found, found.running("server", folder / "data"):
@@ -143,6 +143,7 @@ def test_variables_apply_until_a_start_omits_them(container, tmp_path):
         variables = {
             "MINIO_VOLUMES": tmp_path / "data",
             "MINIO_ROOT_USER": KEYS[0],
+            "MINIO_ROOT_PASSWORD": "",
             "MINIO_ROOT_PASSWORD_FILE": tmp_path / "password",
             "MINIO_CONFIG_ENV_FILE": tmp_path / "env",
             "MINIO_SITE_REGION": "eu-test-1",

@@ -15,7 +15,7 @@ import pytest
 from objstore.cli.minio.directory_place import place_for
 from objstore.cluster.directory import ClusterDirectory, temporary_state_folder
 from objstore.runtime.process.control import send_command
-from tests.support.cluster import PATIENCE_S, Cluster, objstore
+from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.faulty_drive import FaultyDrive
 from tests.support.minio_start import DEFAULT_KEYS, Container
 from tests.support.mounts import CannotMount
@@ -243,3 +243,31 @@ def test_a_temporary_folder_that_another_user_has_taken_is_not_used(tmp_path):
     with suppress(OSError):
         other.rmdir()
     assert other != folder
+
+
+@as_root
+@pytest.mark.long
+@pytest.mark.parametrize("drives", ["in the directory", "of a node"])
+def test_other_users_can_read_no_object_of_a_directory_that_was_open_to_them(container, public, drives):
+    def readable():
+        command = [*AS_UNKNOWN_USER, "grep", "-rls", "-e", "planted", public]
+        return subprocess.run(command, capture_output=True, text=True).stdout.split()
+
+    port = container.ports.first
+    for folder in (public / "store", public / "d1"):
+        folder.mkdir()
+        folder.chmod(0o755)
+    variables = {"OBJSTORE_PORT": port, "OBJSTORE_CONSOLE_PORT": port + 1, "OBJSTORE_REPLICAS": 1}
+    if drives == "of a node":
+        variables |= {"OBJSTORE_PEERS": "127.0.0.1", "OBJSTORE_DRIVES": public / "d1"}
+        variables |= {"OBJSTORE_CLUSTER_SECRET": "a secret of the cluster"}
+    else:
+        variables |= {"OBJSTORE_NODES": 1}
+    with container.running("up", public / "store", host=None, **variables):
+        client = container.client(*DEFAULT_KEYS)
+        assert client.put("/planted").status == client.put("/planted/a", b"planted body").status == 200
+        assert readable() == []
+    subprocess.run(["chmod", "-R", "go+rX", public], check=True)  # Release 0.6 has left these modes.
+    assert readable()
+    with container.running("up", public / "store", host=None, **variables):
+        until(lambda: readable() == [], "the closed folders")

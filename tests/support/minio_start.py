@@ -22,6 +22,7 @@ MINIO = "minio-server=2025.01.20.14.49.07"
 BOTH = ["objstore", pytest.param("minio", marks=pytest.mark.long)]
 """The parameters of a test that MinIO must pass too."""
 DEFAULT_KEYS = ("minioadmin", "minioadmin")
+DEFAULT_ROOT = dict(zip(("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"), DEFAULT_KEYS, strict=True))
 
 
 def image_environ(home):
@@ -37,8 +38,8 @@ class Container:
         self.store, self.folder, self.ports = store, folder, PortBlock()
         self.address, self.console_port = ("127.0.0.1", self.ports.first), self.ports.first + 1
         self.url = "http://{}:{}".format(*self.address)
-        self.environ = image_environ(folder)
-        self.within = ()
+        self.environ = image_environ(folder) | DEFAULT_ROOT
+        self.within, self.process = (), None
         if store == "minio":
             self.program = tools.from_conda_forge("minio", MINIO)
             self.environ |= {"MINIO_UPDATE": "off", "MINIO_CI_CD": "1"}
@@ -61,7 +62,10 @@ class Container:
 
     @contextmanager
     def running(self, *words, is_ready=None, host="127.0.0.1", **variables):
-        """Runs `WORDS --address … --console-address …` until it responds, and stops it afterwards."""
+        """Runs `WORDS --address … --console-address …` until it responds, and stops it afterwards.
+
+        host: None leaves out the addresses.
+        """
         command = self._command(words, host)
         environ = self.environ | {name: str(value) for name, value in variables.items()}
         with (
@@ -71,21 +75,22 @@ class Container:
             try:
                 until(lambda: process.poll() is not None or quietly(is_ready or self._is_ready), "a start", poll_s=0.1)
                 assert process.poll() is None, self.output
+                self.process = process
                 yield self
             finally:
                 process.terminate()
                 process.wait(PATIENCE_S)
         assert "Traceback" not in self.output, self.output
 
-    def fails(self, *words):
+    def fails(self, *words, **variables):
         """Runs a start that is expected to end by itself, and returns its exit code and its output."""
         options = {"stdin": subprocess.DEVNULL, "capture_output": True, "text": True, "timeout": PATIENCE_S}
-        done = subprocess.run(self._command(words), env=self.environ, **options)
+        done = subprocess.run(self._command(words), env=self.environ | variables, **options)
         return done.returncode, done.stdout + done.stderr
 
     def _command(self, words, host="127.0.0.1"):
         addresses = ["--address", f"{host}:{self.address[1]}", "--console-address", f"{host}:{self.console_port}"]
-        return [*self.within, self.program, *map(str, words), *addresses]
+        return [*self.within, self.program, *map(str, words), *(addresses if host else [])]
 
     def _is_ready(self):
         return self.client().get("/minio/health/cluster").status == 200

@@ -82,7 +82,7 @@ def refuse_missing_pair(directory: ClusterDirectory, *, replaces_minio: bool) ->
         )
     if chosen and replaces_minio:
         raise CommandError(
-            f"this store has its root keys from {names}, which are not set; set both, also to new values"
+            f"this store has its root keys from {names}, which are not set; set them to the same or to new keys"
         )
 
 
