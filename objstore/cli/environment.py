@@ -32,6 +32,13 @@ def secret(environ: Mapping[str, str], name: str) -> str | None:
     if value:
         raise CommandError(f"{name} and {name}_FILE are both set; unset one of them")
     where = f"{name}_FILE names {path}"
+    if not (text := file_text(path, where).strip()):
+        raise CommandError(f"{where}, which is empty")
+    return text
+
+
+def file_text(path: str, where: str) -> str:
+    """Returns the content of a small file that a variable names. Raises CommandError, which begins with `where`."""
     try:
         with open(path, "rb") as file:
             data = file.read(_SECRET_FILE_BYTES_MAX + 1)
@@ -40,12 +47,9 @@ def secret(environ: Mapping[str, str], name: str) -> str | None:
     if len(data) > _SECRET_FILE_BYTES_MAX:
         raise CommandError(f"{where}, which is larger than 64 KiB; the file must contain only the secret")
     try:
-        text = decoded(data).strip()
+        return decoded(data)
     except TextEncodingError as error:
         raise CommandError(f"{where}: {error}") from None
-    if not text:
-        raise CommandError(f"{where}, which is empty")
-    return text
 
 
 def parse_with_variables(
@@ -73,6 +77,7 @@ def parse_with_variables(
         if action.dest in flags or rivals & flags:
             continue
         try:
+            refuse_comment(text)
             occurrences = _occurrences(action, text)
             if occurrences and rivals & arguments.given:
                 raise ValueError(f"cannot be combined with OBJSTORE_{min(rivals & arguments.given).upper()}")
@@ -90,6 +95,12 @@ def value_of(environ: Mapping[str, str], name: str) -> str:
     if len(text) >= 2 and text[0] == text[-1] and text[0] in "\"'" and text[0] not in text[1:-1]:
         return text[1:-1].strip()
     return text
+
+
+def refuse_comment(text: str) -> None:
+    """Raises ValueError if a variable has a comment. Docker and systemd leave those of their env files in the value."""
+    if mark := re.search(r"(?<=\s)[#;]|^[#;](?!\S)", text):
+        raise ValueError(f"the {mark[0]} looks like the beginning of a comment; put comments on lines of their own")
 
 
 def option_value(environ: Mapping[str, str], name: str) -> str:

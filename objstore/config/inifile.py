@@ -1,18 +1,19 @@
 """A reader of PasteDeploy ini files that also records the file and line of every key.
 
 The source is a file, or a directory whose *.conf files are merged in name order, with later keys winning. Names are
-case-sensitive. `#` and `;` begin a comment line, and an indented line continues the previous value. As in PasteDeploy,
-a key that is also in [DEFAULT] is ignored in a section unless it is written as `set key = value`. A byte-order mark and
-the line endings of other systems are accepted.
+case-sensitive. `#` and `;` begin a comment, also after a value (comments.py), and an indented line continues the
+previous value. As in PasteDeploy, a key that is also in [DEFAULT] is ignored in a section unless it is written as
+`set key = value`. A byte-order mark and the line endings of other systems are accepted.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from objstore.config.comments import without_comment
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.core.text_files import TextEncodingError, decoded
 
@@ -157,6 +158,10 @@ def _scan(file: Path, encoding: str, draft: str | None) -> tuple[dict[str, dict[
             sections[section][key] = entry
         else:
             problems.append(ConfigProblem(f"{file}:{number}", section, "", "", "[section] or key = value", bare[:80]))
+    for entries in sections.values():
+        for key, entry in entries.items():
+            if (value := without_comment(key, entry.value)) != entry.value:
+                entries[key] = replace(entry, value=value)
     return sections, problems
 
 

@@ -12,6 +12,7 @@ A filter that is in no pipeline is neither loaded nor checked.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
@@ -242,12 +243,11 @@ def _in_other_case(key: str, entries: Mapping[str, IniEntry]) -> str:
 
 
 def _literal(ini: IniFile) -> Iterator[str]:
-    """Yields a note for each value that contains quotation marks or a comment, which other formats would strip."""
+    """Yields a note for each value with quotation marks, and each secret with what looks like a comment."""
     for section, entries in {DEFAULT: ini.defaults, **ini.sections}.items():
         for entry in entries.values():
-            what = (
-                "its quotation marks" if is_quoted(entry.value) else "the text after #" if " #" in entry.value else ""
-            )
+            mark = re.search(r"\s([#;])", entry.value)
+            what = "its quotation marks" if is_quoted(entry.value) else f"the text after {mark[1]}" if mark else ""
             if what:
                 yield f"{_place(entry)}: [{section}] {entry.key}: the value includes {what}"
 

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from objstore.admin.configuration.catalog import components, is_hidden
 from objstore.admin.configuration.credentials import is_credential
 from objstore.config.cluster import HashSettings, PolicySettings
+from objstore.config.comments import without_comment
 from objstore.config.settings import boolean
 from objstore.core.activity.redaction import REDACTED
 from objstore.core.text_files import TextEncodingError, decoded
@@ -73,11 +74,17 @@ def ini_lines(text: str) -> Iterator[IniLine]:
         if not bare or bare[0] in "#;":
             continue
         if line[0] in " \t" and previous.key:
-            yield IniLine(previous.key if previous.name == "pipeline" else "", bare)
+            yield (
+                IniLine(previous.key, without_comment("pipeline", bare))
+                if previous.name == "pipeline"
+                else IniLine("", bare)
+            )
             continue
         option = _OPTION.fullmatch(bare)
         previous = (
-            IniLine(option["key"], option["value"]) if option else IniLine("", bare, bool(_SECTION.fullmatch(bare)))
+            IniLine(option["key"], without_comment(option["key"].removeprefix("set "), option["value"]))
+            if option
+            else IniLine("", bare, bool(_SECTION.fullmatch(bare)))
         )
         yield previous
 

@@ -31,6 +31,7 @@ from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record, write_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
+from objstore.config.comments import has_comment
 from objstore.config.site import SITE_ENTRY
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.daemon.settings import LOW_CPU_SETTINGS
@@ -232,6 +233,8 @@ def _check(name: str, value: str | None, *, is_remote: bool) -> None:
     # A reference such as %(fernet_keys)s would copy a secret into a setting that is shown.
     if value and (len(value) > _VALUE_MAX or not value.isprintable() or "%(" in value.replace("%(here)s", "")):
         raise SettingRefused(f"{name}: expected one line of up to {_VALUE_MAX} characters, without %(name)s")
+    if value and has_comment(name.rpartition(".")[2], value):
+        raise SettingRefused(f"{name}: a # or ; at the beginning or after a space would begin a comment")
     if value and not value.isascii() and name.startswith(("objstore.", "swift-constraints.")):
         raise SettingRefused(f"{name}: expected ASCII text")
 

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from objstore.admin.section_file import SectionFile, editing
 from objstore.cluster.directory import ClusterDirectory
+from objstore.config.comments import has_comment
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.inifile import IniEntry
 from objstore.middleware.auth.tempauth.users import User, option_for, parse_users
@@ -177,6 +178,8 @@ def _check(user: NewUser) -> None:
     for group in user.groups:
         if len(group.split()) != 1 or "," in group:
             raise UserError(f"group {group!r}: a group name may not contain white space or commas")
+    if has_comment(option_for(user.account, user.name), user.value):
+        raise UserError("a group name may not begin or end with # or ;, and a key may not be just one of them")
 
 
 def _accepted(user: NewUser) -> dict[str, str]:

@@ -14,6 +14,7 @@ from objstore.cli.login import openstack_login
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.login import ExistingToken, Login, PasswordV1
 from objstore.client.s3 import S3Credentials
+from objstore.config.comments import without_comment
 from objstore.core.text_files import decoded
 from objstore.runtime.disk import presence
 
@@ -102,7 +103,8 @@ def _aws_profile(profile: str, environ: Mapping[str, str], prefix: str) -> Impor
             parser.read_string(_text(path) if presence.exists(path) else "")
         except configparser.Error:  # Its message would quote the line, which may contain a secret.
             raise CommandError(f"{path} is not a valid ini file") from None
-        values |= parser[section] if parser.has_section(section) else {}
+        if parser.has_section(section):
+            values |= {key: without_comment(key, value) for key, value in parser[section].items()}
     key_id, key = values.get("aws_access_key_id"), values.get("aws_secret_access_key")
     if not (key_id and key):
         raise CommandError(

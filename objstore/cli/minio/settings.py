@@ -16,6 +16,7 @@ from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.account import Account
 from objstore.client.s3 import S3Client
 from objstore.cluster.directory import ClusterDirectory
+from objstore.config.comments import has_comment
 from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.core.events.targets import DROP, MINIO_BACKLOG_LIMIT, EventTarget, is_target_name
 from objstore.s3.access.public_level import NO_POLICY
@@ -64,12 +65,14 @@ def checked(setting: str, variable: str, value: str) -> str:
     assert definition is not None
     kind = definition.metadata["kind"]
     try:
-        # In an ini file, "%(" would copy the value of another key.
-        if not value.isprintable() or "%(" in value:
+        # In an ini file, "%(" would copy the value of another key, and " #" would begin a comment.
+        if not value.isprintable() or "%(" in value or has_comment(setting.rpartition(".")[2], value):
             raise ValueError
         kind.parse(value)
     except ValueError:
-        raise CommandError(f"{variable}={value!r:.200}: expected {kind.expected}, on one line", code=USAGE) from None
+        raise CommandError(
+            f"{variable}={value!r:.200}: expected {kind.expected}, on one line without a comment", code=USAGE
+        ) from None
     return value
 
 

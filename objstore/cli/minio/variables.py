@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from objstore.cli.environment import minio_variables, secret, value_of
+from objstore.cli.environment import file_text, minio_variables, refuse_comment, secret, value_of
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.runtime.disk import presence
 
@@ -17,38 +16,38 @@ _ENV_FILE = "MINIO_CONFIG_ENV_FILE"
 _TRUTH = dict.fromkeys("on true t 1 yes enabled".split(), True) | dict.fromkeys(
     "off false f 0 no disabled".split(), False
 )
-_has_comment = re.compile(r"""\s*("[^"]*"|'[^']*')\s*#|(?!\s*["']).*\s#""").match
-"""Matches a value with a shell's comment: a # after the closing quotation mark, or after a space."""
+_before_comment = re.compile(r"""\s*("[^"]*"|'[^']*')(?=\s*#)|(?!\s*["']).*?(?=\s#)""").match
+"""Matches the value in front of a shell's comment: a # after the closing quotation mark, or after a space."""
+_is_secret = re.compile(r"MINIO_(.+_)?(PASSWORD|PASSWD|SECRET|SECRET_KEY|TOKEN)(_.+)?(?<!_FILE)").fullmatch
 
 
 class MinioVariables:
     """The variables of one start. Methods raise CommandError, whose message never has the value of a secret."""
 
-    def __init__(self, environ: Mapping[str, str]) -> None:
+    def __init__(self, environ: Mapping[str, str], places: Mapping[str, str] = frozendict()) -> None:
+        """places: The file and the line of each variable that comes from a file."""
         self._environ = environ
+        self._places = places
         self._read = {_ENV_FILE}
 
     @classmethod
     def load(cls, environ: Mapping[str, str], warn: Callable[[str], None] = lambda warning: None) -> MinioVariables:
         """As in MinIO, the lines of MINIO_CONFIG_ENV_FILE override the environment, and the file may be missing.
 
-        MinIO keeps a comment after a value as part of that value, so existing passwords may contain one.
+        A comment after a value is ignored. MinIO keeps it as part of the value, so an existing secret may contain one.
         """
         path = _file(value_of(environ, _ENV_FILE))
-        text = secret({_ENV_FILE: path}, "MINIO_CONFIG_ENV") if presence.exists(path) and os.path.getsize(path) else ""
-        found = {}
-        for number, line in enumerate((text or "").splitlines(), 1):
+        text = file_text(path, f"{_ENV_FILE} names {path}") if presence.exists(path) else ""
+        found, places = {}, {}
+        for number, line in enumerate(text.split("\n"), 1):
             name, has_value, value = line.strip().removeprefix("export ").partition("=")
             if name and not name.startswith("#"):
                 if not has_value:
                     raise CommandError(f"{path}, line {number}: expected NAME=VALUE", code=USAGE)
-                if _has_comment(value):
-                    warn(
-                        f"warning: {path}, line {number}: the # and the text after it are part of the value of "
-                        f"{name.strip()!r:.80}, as in MinIO; put a comment on a line of its own"
-                    )
-                found[name.strip()] = value_of({name: value}, name)
-        return cls({**environ, **found})
+                name = name.strip()
+                places[name] = f"{path}, line {number}"
+                found[name] = _value_in_file(places[name], name, value, warn)
+        return cls({**environ, **found}, places)
 
     def text(self, *names: str) -> str:
         """Returns the first of these variables that is set, or ""."""
@@ -59,7 +58,13 @@ class MinioVariables:
         """Returns a variable with any quotation marks around it, since they may be part of a secret."""
         self._read |= {name, f"{name}_FILE"}
         pair = {name: self._environ.get(name, ""), f"{name}_FILE": _file(value_of(self._environ, f"{name}_FILE"))}
-        return (secret(pair, name) or "").strip()
+        value = (secret(pair, name) or "").strip()
+        try:
+            if not _is_secret(name):
+                refuse_comment(value)
+        except ValueError as error:
+            raise CommandError(f"{self._places.get(name, name)}: {error}", code=USAGE) from None
+        return value
 
     def is_on(self, name: str, default: bool = False) -> bool:
         text = self.text(name).lower()
@@ -74,6 +79,18 @@ class MinioVariables:
 
     def unread(self) -> list[str]:
         return [name for name in minio_variables(self._environ) if name not in self._read]
+
+
+def _value_in_file(place: str, name: str, text: str, warn: Callable[[str], None]) -> str:
+    if before := _before_comment(text):
+        if _is_secret(name):
+            warn(
+                f"warning: {place}: the # and the text after it are part of the value of {name!r:.80}, as in MinIO; "
+                "put a comment on a line of its own"
+            )
+        else:
+            text = before[0]
+    return value_of({name: text}, name)
 
 
 def _file(path: str) -> str:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from objstore.cli.environment import refuse_comment
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.cluster.formation import peer_list
 from objstore.core.ellipses import NAMES_MAX, expanded
@@ -66,6 +67,7 @@ def parse_volumes(words: Sequence[str]) -> MinioVolumes:
     kinds: set[tuple[str, int]] = set()
     for word in words:
         try:
+            refuse_comment(word[:1])  # systemd splits $MINIO_VOLUMES into arguments, with any comment.
             for text in expanded(word):
                 scheme, host, port, path = _parts(text)
                 if path in drives.setdefault(host, []):

@@ -24,6 +24,7 @@ from objstore.cluster.setup.ini_defaults import set_defaults
 from objstore.cluster.setup.linked_drives import record_absence
 from objstore.cluster.state import members
 from objstore.config.cluster import load_cluster
+from objstore.config.comments import has_comment
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
@@ -193,7 +194,7 @@ def _move(
     parents = {Path(drive.data).parent for drive in drives.values()}
     root = str(min(parents))
     are_siblings = len(parents) == 1 and all(Path(drive.data).name == name for name, drive in drives.items())
-    if are_siblings and root.isprintable() and "%" not in root:
+    if are_siblings and root.isprintable() and "%" not in root and not has_comment("devices", root):
         _configure(node, root, all(drive.is_mounted for drive in used))
         return
     for name in node.drives:

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from objstore.cluster.local.drive_data import sample_files
 from objstore.cluster.setup.init import InitError, check_directory
+from objstore.config.comments import has_comment
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policy
@@ -70,8 +71,13 @@ def prepare_drives(paths: Sequence[Path], fs: Fs) -> NodeDrives:
         )
     root = Path(roots[0])
     # The path becomes a setting in ini files, where a percent sign begins a reference.
-    if not roots[0].isprintable() or "%" in roots[0] or roots[0] != roots[0].strip():
-        raise DriveError(f"{roots[0]!r}: expected a path without % and control characters")
+    if (
+        not roots[0].isprintable()
+        or "%" in roots[0]
+        or roots[0] != roots[0].strip()
+        or has_comment("devices", roots[0])
+    ):
+        raise DriveError(f"{roots[0]!r}: expected a path without % and control characters, ' #' and ' ;'")
     names = tuple(path.name for path in absolute)
     if len(set(names)) != len(names):
         raise DriveError("a drive was given twice")

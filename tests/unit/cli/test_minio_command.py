@@ -17,7 +17,7 @@ from objstore.core.ellipses import expanded
 from objstore.s3.protocol.cors_rules import default_headers
 from objstore.s3.settings import S3Settings
 from tests.support.cluster import objstore
-from tests.support.minio_start import IMAGE
+from tests.support.minio_start import DEFAULT_ROOT, IMAGE
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_variables_that_nothing_has_read_are_reported_without_those_of_kubernete
 
 def test_with_json_the_warnings_of_a_start_are_json_lines(tmp_path, monkeypatch):
     monkeypatch.setattr("objstore.cli.cluster.up._run", lambda *arguments: arguments[1].report_problem("of up") or 0)
-    environ = {"MINIO_NEW": "x", "OBJSTORE_LOG": "files"}
+    environ = {"MINIO_NEW": "x", "OBJSTORE_LOG": "files", **DEFAULT_ROOT}
     words = ("--json", "--address", "127.0.0.1:9000", "--certs-dir", tmp_path / "certs")
     code, _, error = objstore("server", tmp_path / "data", *words, environ=environ)
     lines = [json.loads(line) for line in error.splitlines()]
@@ -203,10 +203,53 @@ def test_the_package_does_not_install_the_name_minio():
         ("'hidden # 1'", "hidden # 1", False),
     ],
 )
-def test_a_comment_after_a_value_in_the_env_file_stays_in_it_with_a_warning(tmp_path, written, value, warns):
+def test_a_comment_after_a_secret_in_the_env_file_stays_in_it_with_a_warning(tmp_path, written, value, warns):
     (tmp_path / "env").write_text(f"# The keys # of root\nexport MINIO_ROOT_PASSWORD={written}\n")
     warnings = []
     variables = MinioVariables.load({"MINIO_CONFIG_ENV_FILE": str(tmp_path / "env")}, warnings.append)
     assert variables.exact("MINIO_ROOT_PASSWORD") == value
     assert ["line 2" in each and "MINIO_ROOT_PASSWORD" in each for each in warnings] == [True] * warns
     assert "hidden" not in "".join(warnings).replace(str(tmp_path), "")
+
+
+@pytest.mark.parametrize(
+    ("written", "value"),
+    [
+        ("/data # the big disk", "/data"),
+        ("/data\t#big", "/data"),
+        ('"/a /b" # two', "/a /b"),
+        ("'/data'# one", "/data"),
+        (" # none yet", ""),
+        ("/data#1", "/data#1"),
+    ],
+)
+@pytest.mark.parametrize("name", ["MINIO_VOLUMES", "MINIO_ROOT_USER", "MINIO_DEFAULT_BUCKETS"])
+def test_a_comment_after_any_other_value_in_the_env_file_is_ignored(tmp_path, name, written, value):
+    (tmp_path / "env").write_text(f"{name}={written}\n")
+    variables = MinioVariables.load({"MINIO_CONFIG_ENV_FILE": str(tmp_path / "env")}, pytest.fail)
+    assert variables.text(name) == value
+
+
+@pytest.mark.parametrize(
+    ("words", "environ", "place"),
+    [
+        ("server", {"MINIO_CONFIG_ENV_FILE": "env"}, "env, line 2"),
+        ("server", {"MINIO_VOLUMES": "data # the big disk"}, "MINIO_VOLUMES"),
+        ("server data #big disk", {}, "'#big'"),
+        ("server data", {"MINIO_DEFAULT_BUCKETS": "photos # not logs"}, "MINIO_DEFAULT_BUCKETS"),
+        ("up store", {"OBJSTORE_DRIVES": "a,b # the big disks"}, "OBJSTORE_DRIVES"),
+        ("up store", {"OBJSTORE_BUCKETS": "photos ; was site:public"}, "OBJSTORE_BUCKETS"),
+    ],
+)
+def test_a_comment_that_has_become_part_of_a_variable_is_refused(tmp_path, monkeypatch, words, environ, place):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("objstore.cli.cluster.up._run", lambda *arguments: 0)
+    (tmp_path / "env").write_text("\nMINIO_VOLUMES=data ; the big disk\n")
+    code, _, error = objstore(*words.split(), environ=environ)
+    assert code == 2 and place in error and "beginning of a comment" in error
+    assert [each.name for each in tmp_path.iterdir()] == ["env"]
+
+
+def test_several_hosts_never_derive_their_secret_from_default_keys(tmp_path):
+    code, _, error = objstore("server", f"http://127.0.0.{{1...3}}{tmp_path}/data", environ={"HOME": str(tmp_path)})
+    assert code == 78 and "set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD on each" in error

@@ -112,10 +112,10 @@ TYPED = {
     "a number in quotation marks": ("8080", '"8080"', "from 0 to 65535 (without quotation marks)"),
     "a factory in quotation marks": ("egg:swift#tempauth", '"egg:swift#tempauth"', "(without quotation marks)"),
     "a text in quotation marks": ("log_level", "bind_ip = '::1'\nlog_level", "bind_ip: the value includes its quot"),
-    "a comment behind a text": (
-        "log_level",
-        "bind_ip = ::1 # all\nlog_level",
-        "bind_ip: the value includes the text after #",
+    "a comment behind a secret": (
+        "egg:swift#tempauth",
+        "egg:swift#tempauth\npassword = planted ; old",
+        "password: the value includes the text after ;",
     ),
 }
 

@@ -17,6 +17,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import self_signed
 from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.cluster.setup.ini_defaults import set_defaults
+from objstore.config.comments import has_comment
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.runtime.disk import presence
@@ -93,8 +94,10 @@ def apply(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:
 def _path(text: str) -> str:
     """Returns an absolute path. Symbolic links are kept, because a renewal often changes their targets."""
     path = os.path.abspath(os.path.expanduser(text.strip())) if text.strip() else ""
-    if not path.isprintable() or "%(" in path:
-        raise argparse.ArgumentTypeError(f"{text!r}: a path with control characters or '%(' cannot be saved")
+    if not path.isprintable() or "%(" in path or has_comment("cert_file", path):
+        raise argparse.ArgumentTypeError(
+            f"{text!r}: a path with control characters, '%(', ' #' or ' ;' cannot be saved"
+        )
     return path
 
 
