@@ -5,6 +5,6 @@ Read doc/architecture.md first. The layers it draws are kept by tests/unit/test_
 
 from objstore.compatibility import importer
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 importer.install()

@@ -141,7 +141,7 @@ def make_erasure_coded(program: Path, name: str, work: Path) -> None:
 def make_features(program: Path, name: str, work: Path) -> None:
     """Works like make(), for a cluster with the defaults of a new one, a policy with 2+2, and the features of S3."""
     cluster = Cluster(work / "cluster", program=(program,))
-    is_0_3, is_0_4 = (name.startswith(releases.COMMITS[release]) for release in ("0.3", "0.4"))
+    is_0_3, is_0_4, is_0_5 = (name.startswith(releases.COMMITS[release]) for release in ("0.3", "0.4", "0.5"))
 
     def objstore(command: str, *words: object) -> None:
         code, _, error = cluster.objstore(*command.split(), cluster.directory.root, *words)
@@ -165,6 +165,8 @@ def make_features(program: Path, name: str, work: Path) -> None:
             features.eventually(lambda: features.is_sharded(cluster), "the bucket is sharded")
         if not (is_0_3 or is_0_4):
             account.fill_0_5()
+        if not (is_0_3 or is_0_4 or is_0_5):
+            account.fill_0_6()
         # An expired object stays in the listing until the expirer comes, and a later release would lack it.
         features.eventually(lambda: b"expired" not in cluster.request("GET", "/plain")[2].split(), "it has expired")
         cluster.stop()

@@ -1,4 +1,4 @@
-"""Uses the S3 features of releases 0.3 to 0.5 in one account, and lists the requests that show their state.
+"""Uses the S3 features of releases 0.3 to 0.6 in one account, and lists the requests that show their state.
 
 Every period is about a century long, because the recorded directories get older every day.
 """
@@ -39,6 +39,8 @@ _SETTINGS_OF_BUCKETS = ("versioning", "object-lock", "encryption", "lifecycle", 
 _SHARDED_NAMES = 25
 _NESTED_PARTS = 129
 """The fewest parts that get nested manifests."""
+_GIVEN_ID = "x-amz-objstore-source-version-id"
+_IMPORTED_VERSION, _IMPORTED_MARKER = "0b6e6f6c-7f5b-4a0e-9d55-1f0c2a8e3b11", "5d1c7e02-93aa-4c61-8b7e-2f64c0d9a417"
 _CUSTOMER_KEY = b"k" * 32
 _SSE_C = {
     "x-amz-server-side-encryption-customer-algorithm": "AES256",
@@ -74,6 +76,15 @@ class Features:
         self._native_uploads()
         self._null_entries()
         self._conversions()
+
+    def fill_0_6(self) -> None:
+        """Adds a version and a delete marker with the ids that they had in another store."""
+        self.send("PUT", "/imported")
+        self._versioned("imported")
+        self.send("PUT", "/imported/kept", b"from MinIO", {_GIVEN_ID: _IMPORTED_VERSION})
+        self.send("DELETE", "/imported/kept", headers={_GIVEN_ID: _IMPORTED_MARKER})
+        assert self.send("GET", f"/imported/kept?versionId={_IMPORTED_VERSION}").body == b"from MinIO"
+        self._further.append(_signed(f"/imported/kept?versionId={_IMPORTED_MARKER}"))
 
     def fill_erasure_coded(self, policy: str) -> None:
         assert self._cluster.request("PUT", "/coded", None, {"X-Storage-Policy": policy}, user=USER)[0] == 201

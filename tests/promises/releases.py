@@ -10,7 +10,14 @@ from pathlib import Path
 from tests.installation.checkout import ROOT, run
 from tests.support.packages import apt_install
 
-COMMITS = {"0.1": "e9f9145", "0.2": "85a1b8db", "0.3": "e876efb6", "0.4": "99938818", "0.5": "6255447a"}
+COMMITS = {
+    "0.1": "e9f9145",
+    "0.2": "85a1b8db",
+    "0.3": "e876efb6",
+    "0.4": "99938818",
+    "0.5": "6255447a",
+    "0.6": "b03285a7",
+}
 """The commit of each release."""
 OLDEST = COMMITS["0.1"]
 """Whose nodes work together with those of today."""
