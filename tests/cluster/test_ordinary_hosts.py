@@ -271,3 +271,27 @@ def test_other_users_can_read_no_object_of_a_directory_that_was_open_to_them(con
     assert readable()
     with container.running("up", public / "store", host=None, **variables):
         until(lambda: readable() == [], "the closed folders")
+
+
+@as_root
+@pytest.mark.long
+@pytest.mark.parametrize("failing", [0, 3])
+@pytest.mark.parametrize("command", ["server", "up"])
+def test_a_store_starts_although_one_drive_fails_every_call(container, tmp_path, command, failing):
+    drives, port = [tmp_path / f"d{number}" for number in range(4)], container.ports.first
+    words = ("server", *drives) if command == "server" else ("up", tmp_path / "store", "--drives", *drives)
+    options = {"host": None, "OBJSTORE_BIND": "127.0.0.1", "OBJSTORE_PORT": port, "OBJSTORE_CONSOLE_PORT": port + 1}
+    cluster = drives[1] if command == "server" else tmp_path / "store"
+    for drive in drives:
+        drive.mkdir()
+    with FaultyDrive(drives[failing], tmp_path / "backing") as faulty:
+        with container.running(*words, **options):
+            write_objects(container)
+        faulty.fail("eio")
+        shutil.rmtree(tmp_path / ".local", ignore_errors=True)
+        with container.running(*words, **options):
+            read_objects(container)
+            assert objstore("user", "add", cluster, "admin:bob")[0] == 0
+            code, output, _ = objstore("status", cluster)
+            assert code != 0 and f"d{failing}" in output and "Input/output error" in output
+            assert f"d{failing}" in "".join(objstore("doctor", cluster)[1:])

@@ -6,6 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.recovery.drive_copies import EtcSnapshot
+from objstore.cluster.recovery.sealed_copy import read_copy
 from tests.support.cluster import objstore, until
 from tests.support.minio_start import DEFAULT_KEYS, DEFAULT_ROOT, Container, quietly
 
@@ -88,6 +91,8 @@ def test_a_removed_user_stays_removed_if_the_container_is_killed_at_once(contain
         assert objstore("user", "add", drive, "admin:bob", "--group", ".admin")[0] == 0
         bob = container.client(*keys_of(drive, "admin:bob"))
         until(lambda: bob.get("/").status == 200, "the new user")
+        digest = EtcSnapshot.take(ClusterDirectory.named(drive).etc).header.digest
+        until(lambda: read_copy(drive / "objstore-data").header.digest == digest, "the user is on the drives")
         remove(container, drive)
         container.process.kill()
     new_container(tmp_path)

@@ -100,7 +100,7 @@ def settle_directory(arguments: argparse.Namespace, environ: Mapping[str, str]) 
     """Sets `directory` to --dir, or to a drive that stands for an existing cluster. Raises CommandError."""
     given = _volumes(arguments, MinioVariables.load(environ))
     drives = [drive for of_host in given.drives.values() for drive in of_host]
-    in_use = (each for each in drives if presence.is_usable_dir(ClusterDirectory.named(each).etc))
+    in_use = (drive for drive, _ in directory_place.linked_directories(drives))
     arguments.directory = arguments.dir or next(in_use, drives[0])
 
 

@@ -66,12 +66,11 @@ def place_for(drives: Sequence[Path], environ: Mapping[str, str]) -> DirectoryPl
     """Returns the place of the drives' directory, which need not exist. Raises CommandError."""
     on_drives = [ClusterDirectory(Path(os.path.realpath(drive)) / ON_DRIVE) for drive in drives]
     for each in on_drives:
-        if not presence.is_symlink(each.root) and presence.is_usable_dir(each.etc):
+        if presence.is_usable_dir(each.etc) and not presence.is_symlink(each.root):
             return DirectoryPlace(each)
     if keys := Counter(filter(None, map(_read_key, drives))):
         name, key = keys.most_common(1)[0][0]
-        linked = (ClusterDirectory.named(drive) for drive in drives)
-        known = next((each for each in linked if each.root.name == name), None)
+        known = next((each for _, each in linked_directories(drives) if each.root.name == name), None)
         return DirectoryPlace(known or ClusterDirectory(_off_drives(drives, environ) / name), key)
     for drive in drives:
         _check_new(drive)
@@ -80,6 +79,14 @@ def place_for(drives: Sequence[Path], environ: Mapping[str, str]) -> DirectoryPl
     if presence.is_symlink(on_drives[0].root):  # publish() has left it for other drives.
         on_drives[0].root.unlink()
     return DirectoryPlace(on_drives[0])
+
+
+def linked_directories(drives: Sequence[Path]) -> Iterator[tuple[Path, ClusterDirectory]]:
+    """Yields each drive that stands for an existing directory, with that directory. A failing drive is skipped."""
+    for drive in drives:
+        with suppress(OSError):
+            if (directory := ClusterDirectory.named(drive)).exists:
+                yield drive, directory
 
 
 def publish(directory: ClusterDirectory, folder: Path) -> None:
