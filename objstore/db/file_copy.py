@@ -35,7 +35,6 @@ def has_room_for_copy(path: str) -> bool:
 def run_program(program: str, source: str, target: str, *options: str, expected: int = 0) -> int:
     """Runs a module in a child process, and returns 0 or the expected exit code. Raises OSError."""
     command = [sys.executable, "-I", "-S", "-c", _LAUNCHER, program, source, target, *options]
-    # A pipe would need select(), which is green in this process and unusable in a native thread.
     with tempfile.TemporaryFile(dir=os.path.dirname(target)) as errors:
         code = subprocess.call(command, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
         if code not in (0, expected):

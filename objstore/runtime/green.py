@@ -15,6 +15,7 @@ import collections
 import logging
 import os
 import select
+import ssl
 import threading
 import time
 import warnings
@@ -31,7 +32,9 @@ with warnings.catch_warnings():
     # eventlet warns of its retirement on every import. doc/decisions/ explains why it is still used.
     warnings.simplefilter("ignore")
     import eventlet
+    import eventlet.green.select
     import eventlet.green.selectors  # Importing it after a fork would copy a page for every loaded module.
+    import eventlet.green.ssl
     import eventlet.hubs
     import eventlet.patcher
     from eventlet.event import Event as _Event
@@ -89,12 +92,20 @@ class TimedOut(Exception):
 
 
 def patch_sockets() -> None:
-    """Makes the standard library's socket and select modules green, for libraries that do their own I/O.
+    """Makes sockets, select.select() and the default selector green, for libraries that do their own I/O.
 
     Call this once, at startup. Threads stay native, because patched locks and native threads deadlock in logging.
     """
-    if not eventlet.patcher.is_monkey_patched("socket"):
-        eventlet.monkey_patch(all=False, socket=True, select=True)
+    if eventlet.patcher.is_monkey_patched("socket"):
+        return
+    # eventlet would delete poll and epoll, of which it has no green versions. Popen.wait() needs poll for its timeout.
+    eventlet.green.select.__deleted__.clear()
+    eventlet.green.selectors.__deleted__.clear()
+    # eventlet would replace the classes of ssl, which breaks existing contexts. It also swaps the originals back in
+    # whenever it wraps a socket, so two native threads that do so at once would leave them there.
+    eventlet.green.ssl.__patched__.clear()
+    ssl.SSLContext.wrap_socket = eventlet.green.ssl.GreenSSLContext.wrap_socket  # type: ignore[method-assign]
+    eventlet.monkey_patch(all=False, socket=True, select=True)
 
 
 def sleep(seconds: float = 0) -> None:

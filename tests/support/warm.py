@@ -28,6 +28,7 @@ from setproctitle import setproctitle
 from objstore.cli.main import main
 from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
 from objstore.runtime.process import current
+from tests.support import pidfd
 from tests.support.no_orphans import reap
 
 _ROOT = Path(__file__).parents[2]
@@ -97,6 +98,7 @@ def _server() -> socket.socket:
 
 def _serve(requests: socket.socket) -> int:
     """Serves fork requests. Returns the exit code in each command's process, and in the server at the end."""
+    pidfd.install()  # Commands that the tests start without this server run on the Python as it is.
     importlib.import_module("objstore.cli.cluster.up")
     for group in (APP_GROUP, FILTER_GROUP, DAEMON_GROUP):
         for name in installed().names(group):

@@ -52,7 +52,6 @@ class DatabaseRsync:
         """
         with tempfile.TemporaryFile() as errors:
             try:
-                # Pipes would need select(), which is green in this process and unusable in a native thread.
                 child = subprocess.Popen(
                     command,
                     stdin=subprocess.DEVNULL,

@@ -97,7 +97,6 @@ class RsyncPush:
         """
         with tempfile.TemporaryFile() as output:
             try:
-                # Pipes would need select(), which is green in this process and unusable in a native thread.
                 child = subprocess.Popen(
                     command,
                     stdin=subprocess.DEVNULL,

@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable
-from select import EPOLLIN, epoll  # Taken now: green.patch_sockets() removes epoll from the module.
+from select import EPOLLIN, epoll
 from typing import Any
 
 from eventlet.hubs import epolls

@@ -11,7 +11,7 @@ import ctypes
 import os
 import weakref
 from collections import deque
-from select import POLLIN, poll  # Taken now: green.patch_sockets() removes poll from the module.
+from select import POLLIN, poll
 from typing import Generic, TypeVar
 
 T = TypeVar("T")

@@ -17,7 +17,7 @@ import os
 import select
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from select import poll  # Taken now: green.patch_sockets() removes it from the module.
+from select import poll
 from typing import Protocol
 
 from objstore.runtime import green
