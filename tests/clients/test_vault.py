@@ -109,7 +109,7 @@ def test_after_a_power_cut_a_node_waits_for_its_token_and_for_a_sealed_vault(run
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
-        ({"key_id": "other:vault:v1:AAAA"}, "its policy lacks update"),
+        ({"key_id": "other:vault:v1:AAAA"}, "is valid, but its policy lacks update"),
         ({"key_id": "objstore:vault:v1:AAAA"}, "did not encrypt this value"),
         ({"key_id": "vault:v1:AAAA"}, "must have the form"),
         ({"token_file": "/dev/null"}, "contains only the token"),

@@ -39,7 +39,7 @@ _WRAPPED = re.compile(r"(\w[\w.-]*):(vault:v[0-9]+:[A-Za-z0-9+/=]+)", re.ASCII)
 _TOKEN = re.compile(r"[!-~]+")
 _MEANINGS = {
     HTTPStatus.BAD_REQUEST: "(the transit key does not exist, or did not encrypt this value)",
-    HTTPStatus.FORBIDDEN: "(the token is invalid or has expired, or its policy lacks update on this path)",
+    HTTPStatus.FORBIDDEN: "(the token is valid, but its policy lacks update on this path)",
     HTTPStatus.NOT_FOUND: "(no transit engine is mounted there; check mount)",
     HTTPStatus.SERVICE_UNAVAILABLE: "(Vault is sealed or has no active node)",
 }
@@ -63,22 +63,24 @@ class VaultSettings(ExternalSecretSettings):
 
 @dataclass(frozen=True)
 class VaultTransit:
-    """A client of the transit engine at `url`, which ends with the mount path."""
+    """A client of the transit engine at the path `mount`. `url` is Vault's address, and ends with /v1."""
 
     outgoing: ServiceClient
     url: str
     token: str = field(repr=False)
+    mount: str = "transit"
 
     def key(self, wrapped: str) -> bytes:
         """Decrypts a root secret. Raises KeyUnavailable."""
         found = _WRAPPED.fullmatch(wrapped)
         if found is None:
             raise KeyUnavailable("the value must have the form TRANSIT_KEY:vault:v1:CIPHERTEXT")
-        url, body = f"{self.url}/decrypt/{found[1]}", json.dumps({"ciphertext": found[2]}).encode()
-        url, response = self._post(url, body)
-        if response.status == HTTPStatus.FORBIDDEN and b"invalid token" in response.body:
+        url, body = f"{self.url}/{self.mount}/decrypt/{found[1]}", json.dumps({"ciphertext": found[2]}).encode()
+        url, response = self._send("POST", url, body)
+        if response.status == HTTPStatus.FORBIDDEN and not self._is_token_valid():
             # A token may expire while the machine is down, and a Vault Agent needs time to replace it.
-            raise KeyUnavailable(f"{url}: the token is invalid or has expired; renew token_file", is_temporary=True)
+            why = "the token is invalid or has expired, or its policy lacks update on this path; renew token_file"
+            raise KeyUnavailable(f"{url}: {why}", is_temporary=True)
         if response.status != HTTPStatus.OK:
             raise KeyUnavailable.of_status(url, response.status, _MEANINGS.get(response.status, "(unexpected status)"))
         try:
@@ -86,12 +88,20 @@ class VaultTransit:
         except ValueError, KeyError, TypeError, RecursionError:
             raise KeyUnavailable(f"{url}: the response has no plaintext; check that this is Vault's address") from None
 
-    def _post(self, url: str, body: bytes) -> tuple[str, ServiceResponse]:
+    def _is_token_valid(self) -> bool:
+        """Returns whether Vault confirms the token. An expired one gets the same 403 as one that lacks a permission.
+
+        Vault's default policy lets a token look itself up. A token without it is never confirmed.
+        Raises KeyUnavailable.
+        """
+        return self._send("GET", f"{self.url}/auth/token/lookup-self")[1].status == HTTPStatus.OK
+
+    def _send(self, method: str, url: str, body: bytes = b"") -> tuple[str, ServiceResponse]:
         """Sends a request, follows redirects, and returns the last URL and its response. Raises KeyUnavailable."""
         headers = [("X-Vault-Token", self.token), ("Content-Type", "application/json")]
         for _ in range(_REDIRECTS_MAX + 1):
             try:
-                response = self.outgoing.request("POST", url, headers, body, limit_bytes=_RESPONSE_BYTES)
+                response = self.outgoing.request(method, url, headers, body, limit_bytes=_RESPONSE_BYTES)
             except ServiceError as error:
                 raise KeyUnavailable.of_error(error) from None
             if response.status != HTTPStatus.TEMPORARY_REDIRECT:
@@ -142,7 +152,7 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
         outgoing = ServiceClient(trust=ServiceTrust(settings.cafile or None), timeout_s=settings.timeout)
     except ValueError as error:
         raise ConfigError([ConfigProblem(file, SECTION, "cafile", settings.cafile, str(error))]) from None
-    url = f"{settings.url.rstrip('/')}/v1/{settings.mount.strip('/')}"
-    transit = VaultTransit(outgoing, url, _read_token(settings.token_file, file))
+    url = f"{settings.url.rstrip('/')}/v1"
+    transit = VaultTransit(outgoing, url, _read_token(settings.token_file, file), settings.mount.strip("/"))
     keyring = fetch_keyring(settings, file, SECTION, transit.key)
     return lambda app: Keymaster(app, keyring)

@@ -17,16 +17,23 @@ SECRET = json.dumps({"data": {"plaintext": base64.b64encode(bytes(32)).decode()}
 
 @pytest.fixture
 def node():
-    """Starts nodes that give one response to every request. Returns the URL of each and the requests that it got."""
+    """Starts nodes that give one response to every decryption. Returns the URL of each and the requests that it got.
+
+    lookup: The status for a token that looks itself up.
+    """
     with ExitStack() as stack:
 
-        def start(status, body="", location=""):
+        def start(status, body="", location="", lookup=200):
             requests = []
 
             def play(peer, index):
-                requests.append(peer.read_until(b"}"))
+                head = peer.read_until(b"\r\n\r\n")
+                if head.startswith(b"GET /v1/auth/token/lookup-self ") and b"planted-token" in head:
+                    return peer.send(f"HTTP/1.1 {lookup} X\r\nContent-Length: 0\r\n\r\n".encode())
+                requests.append(head if head.endswith(b"}") else head + peer.read_until(b"}"))
                 moved = f"Location: {location.replace('SELF', url)}\r\n" if location else ""
-                peer.send(f"HTTP/1.1 {status} X\r\n{moved}Content-Length: {len(body)}\r\n\r\n{body}".encode())
+                head = f"HTTP/1.1 {status} X\r\n{moved}Connection: close\r\nContent-Length: {len(body)}"
+                peer.send(f"{head}\r\n\r\n{body}".encode())
 
             server = stack.enter_context(scripted_server(play))
             url = f"http://{server.host}:{server.port}"
@@ -57,8 +64,6 @@ def failure(start, url, **more):
         (502, "", True),
         (429, "", True),
         (412, "", True),
-        (403, '{"errors":["2 errors occurred:\\n\\t* permission denied\\n\\t* invalid token\\n\\n"]}', True),
-        (403, '{"errors":["permission denied"]}', False),
         (400, "", False),
         (404, "", False),
         (302, "", False),
@@ -67,6 +72,13 @@ def failure(start, url, **more):
 )
 def test_only_a_condition_that_can_pass_is_temporary(node, start, status, body, is_temporary):
     assert failure(start, node(status, body)[0]).is_temporary is is_temporary
+
+
+@pytest.mark.parametrize("message", ["permission denied", "invalid token"])
+@pytest.mark.parametrize(("lookup", "is_temporary"), [(403, True), (503, True), (200, False)])
+def test_a_refusal_is_final_only_if_vault_confirms_the_token(node, start, message, lookup, is_temporary):
+    url, _ = node(403, json.dumps({"errors": [message]}), lookup=lookup)
+    assert failure(start, url).is_temporary is is_temporary
 
 
 def test_an_unreachable_vault_is_temporary_but_wrong_settings_are_not(start, tmp_path):
