@@ -40,15 +40,17 @@ class Authority:
         return str(path)
 
 
-def make_authority(directory: Path, *, is_minimal: bool = False) -> Authority:
+def make_authority(
+    directory: Path, *, is_minimal: bool = False, subject: str = "the test's own authority"
+) -> Authority:
     """Creates an authority.
 
     is_minimal: Use only the extensions that a few openssl commands give to a private authority and its servers. RFC
     5280 requires more, and ssl.VERIFY_X509_STRICT rejects such certificates.
     """
     key = ec.generate_private_key(ec.SECP256R1())
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "the test's own authority")])
-    builder = _builder("the test's own authority", name, key).add_extension(
+    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, subject)])
+    builder = _builder(subject, name, key).add_extension(
         x509.BasicConstraints(ca=True, path_length=None if is_minimal else 0), critical=not is_minimal
     )
     if not is_minimal:

@@ -5,11 +5,14 @@ import socket
 import ssl
 import threading
 from contextlib import contextmanager, suppress
+from pathlib import Path
 
 import pytest
 
+from objstore.runtime.net import client_tls
 from objstore.runtime.net.client_tls import client_context
 from tests.support.certificates import make_authority
+from tests.support.system_authorities import imitate_system
 
 HOST = "127.0.0.1"
 DEADLINE_S = 20
@@ -81,3 +84,48 @@ def test_an_unknown_authority_is_refused(authority, tmp_path):
 @pytest.mark.long
 def test_without_verification_any_server_is_accepted(authority):
     assert hello(authority.issue("other.example", until=PAST), client_context(is_insecure=True)) == b"hello"
+
+
+def trusted(authorities, context):
+    """Returns the names of the authorities whose servers a context accepts."""
+    names = set()
+    for name, authority in authorities.items():
+        with suppress(ssl.SSLCertVerificationError):
+            hello(authority.issue(HOST), context)
+            names.add(name)
+    return names
+
+
+@pytest.mark.parametrize(
+    ("variables", "expected"),
+    [
+        ({}, {"bundle", "directory"}),
+        ({"SSL_CERT_FILE": "other/ca"}, {"other", "directory"}),
+        ({"SSL_CERT_FILE": "missing"}, {"directory"}),
+        ({"SSL_CERT_DIR": "other"}, {"bundle", "other"}),
+        ({"SSL_CERT_DIR": "missing:other:directory"}, {"bundle", "other", "directory"}),
+    ],
+    ids=str,
+)
+def test_the_systems_authorities_are_those_of_the_operating_system(tmp_path, monkeypatch, variables, expected):
+    authorities = imitate_system(tmp_path, monkeypatch)
+    monkeypatch.chdir(tmp_path)
+    for name, value in variables.items():
+        monkeypatch.setenv(name, authorities["other"].ca_file if value == "other/ca" else value)
+    assert trusted(authorities, client_context()) == expected
+    text = client_tls.default_authorities()
+    assert {name for name, each in authorities.items() if Path(each.ca_file).read_text().strip() in text} == expected
+
+
+def test_the_bundle_of_python_counts_only_if_the_system_has_none(tmp_path, monkeypatch):
+    authorities = imitate_system(tmp_path, monkeypatch)
+    assert client_context().cert_store_stats()["x509"] == 1
+    Path(authorities["bundle"].ca_file).unlink()
+    assert trusted(authorities, client_context()) == {"python", "directory"}
+
+
+def test_further_authorities_join_those_of_the_system_but_a_file_replaces_all(tmp_path, monkeypatch):
+    authorities = imitate_system(tmp_path, monkeypatch)
+    monkeypatch.setattr(client_tls, "_further_authorities", Path(authorities["other"].ca_file).read_text())
+    assert trusted(authorities, client_context()) == {"bundle", "directory", "other"}
+    assert trusted(authorities, client_context(authorities["python"].ca_file)) == {"python"}

@@ -58,7 +58,7 @@ class AmqpSender:
     def _connect(self) -> None:
         address, timeout_s = self._address, self._timeout_s
         port = "" if address.parts.port else f":{_TLS_PORT if address.is_tls else _PORT}"
-        with authorities_file(address.authorities or default_authorities()) as path:
+        with authorities_file((address.authorities or default_authorities()) if address.is_tls else "") as path:
             tls = {"server_hostname": address.parts.hostname, "cert_reqs": ssl.CERT_REQUIRED, "ca_certs": path}
             self._connection = Connection(
                 address.hosts + port,

@@ -12,6 +12,7 @@ from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.container.passes.notify.senders.interface import EventMessage
 from objstore.container.passes.notify.senders.table import sender_for
 from tests.support.certificates import make_authority
+from tests.support.system_authorities import imitate_system
 
 
 @contextmanager
@@ -69,28 +70,38 @@ URLS = {
     "amqp": "amqps://{}?routing_key=events",
     "kafka": "kafkas://{}/events",
 }
+KINDS = [*list(URLS)[:-1], pytest.param("kafka", marks=pytest.mark.long)]
 
 
-@pytest.mark.parametrize("kind", [*list(URLS)[:-1], pytest.param("kafka", marks=pytest.mark.long)])
+def is_trusted(kind, certificate, authorities=""):
+    """Returns whether the client of a target sends anything to a server that has this certificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate)
+    handshakes = []
+
+    def shake_hands(connection):
+        with context.wrap_socket(connection, server_side=True) as secure:
+            handshakes.append(secure.recv(1))
+
+    with serving(shake_hands) as address:
+        send(TargetAddress(URLS[kind].format(address), "", authorities), 10.0 if kind == "kafka" else 60.0)
+    return any(handshakes)
+
+
+@pytest.mark.parametrize("kind", KINDS)
 def test_the_authorities_of_a_target_replace_those_of_the_system(tmp_path, monkeypatch, kind):
     for name in ("system", "other"):
         (tmp_path / name).mkdir()
     system, other = make_authority(tmp_path / "system"), make_authority(tmp_path / "other")
     monkeypatch.setenv("SSL_CERT_FILE", str(system.ca_file))
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(system.issue("127.0.0.1"))
+    certificate = system.issue("127.0.0.1")
+    assert is_trusted(kind, certificate, Path(system.ca_file).read_text())
+    assert not is_trusted(kind, certificate, Path(other.ca_file).read_text())
+    assert is_trusted(kind, certificate)
 
-    def is_trusted(authority):
-        handshakes = []
 
-        def shake_hands(connection):
-            with context.wrap_socket(connection, server_side=True) as secure:
-                handshakes.append(secure.recv(1))
-
-        with serving(shake_hands) as address:
-            pem = Path(authority.ca_file).read_text() if authority else ""
-            send(TargetAddress(URLS[kind].format(address), "", pem), 10.0 if kind == "kafka" else 60.0)
-        return any(handshakes)
-
-    assert is_trusted(system) and not is_trusted(other)
-    assert kind == "kafka" or is_trusted(None)
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("place", ["bundle", "directory"])
+def test_a_target_may_have_an_authority_of_the_operating_system(tmp_path, monkeypatch, kind, place):
+    authorities = imitate_system(tmp_path, monkeypatch)
+    assert is_trusted(kind, authorities[place].issue("127.0.0.1"))
