@@ -86,9 +86,9 @@ class S3Settings(Settings):
     allow_signature_v2: bool | Literal["urls"] = setting(
         "urls",
         SettingType(_urls_or_boolean, "urls, yes or no", is_plain=True),
-        "Where to accept signature version 2, which covers less of a request than version 4. urls: only in presigned "
-        "URLs and forms, which boto3 and aws sign this way in us-east-1. yes: also in the Authorization header. no: "
-        "nowhere.",
+        "Where to accept signature version 2, which covers less of a request than version 4. urls: only in forms and "
+        "presigned URLs of objects, which boto3 and aws sign this way in us-east-1. yes: also in the Authorization "
+        "header. no: nowhere.",
     )
     allowable_clock_skew: int = setting(
         "900", number(1), "The maximum difference between a client's clock and the server's, in seconds."

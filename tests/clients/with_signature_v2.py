@@ -1,6 +1,7 @@
 """Runs in a Python that has boto3: urls|headers, with keys and endpoint in the environment. Signature version 2."""
 
 import sys
+import urllib.error
 import urllib.request
 
 import boto3
@@ -27,9 +28,25 @@ def urls():
         with urllib.request.urlopen(url) as response:
             assert response.read() == b"hello"
             assert response.headers["Content-Disposition"].encode("latin-1").decode() == disposition
-        url = signer.generate_presigned_url("list_objects_v2", {"Bucket": bucket, "Prefix": "a b+"})
-        assert b"<KeyCount>1</KeyCount>" in urllib.request.urlopen(url).read()
+        url = signer.generate_presigned_url("list_objects_v2", {"Bucket": bucket, "Prefix": "a"})
+        assert is_refused("GET", url) and is_refused("GET", url.replace("&prefix=a", ""))
+        url = signer.generate_presigned_url("get_object_attributes", where | {"ObjectAttributes": ["ETag"]})
+        assert is_refused("GET", url) and is_refused("GET", url.replace("?attributes&", "?"))
         client.delete_object(**where)
+    url = client.generate_presigned_url("delete_public_access_block", {"Bucket": bucket})
+    assert is_refused("DELETE", url.replace("?publicAccessBlock&", "?"))
+    advised = boto3.client("s3", region_name="us-east-1", config=Config(signature_version="s3v4"))
+    url = advised.generate_presigned_url("list_objects_v2", {"Bucket": bucket, "Prefix": "a"})
+    assert b"<KeyCount>0</KeyCount>" in urllib.request.urlopen(url).read()
+
+
+def is_refused(method, url):
+    """Returns whether the request fails with the advice to use version 4."""
+    try:
+        urllib.request.urlopen(urllib.request.Request(url, method=method))
+    except urllib.error.HTTPError as error:
+        return b"s3v4" in error.read()
+    return False
 
 
 def headers():

@@ -147,9 +147,48 @@ def test_an_appended_parameter_invalidates_the_url(presign, nobody, main, key, a
 
 
 @minio_differs("NotImplemented", "MinIO has no ownership controls, and says so before it checks the signature.")
-def test_a_url_for_a_listing_cannot_read_the_buckets_settings(presign, nobody, bucket):
-    assert nobody.send("GET", presign("GET", bucket)).status == 200
-    assert nobody.send("GET", presign("GET", bucket) + "&ownershipControls").code == "SignatureDoesNotMatch"
+def test_a_url_for_a_listing_cannot_read_the_buckets_settings(main, nobody, bucket):
+    url = url_v4(main, "GET", bucket)
+    assert nobody.send("GET", url).status == 200
+    assert nobody.send("GET", f"{url}&ownershipControls").code == "SignatureDoesNotMatch"
+
+
+ALTERABLE = "MinIO accepts every version 2 URL, although its holder can remove the parameters that are not signed."
+
+
+def is_told_to_use_version_4(answer):
+    return (answer.status, answer.code) == (400, "InvalidRequest") and "s3v4" in answer.xml.findtext("Detail")
+
+
+@pytest.mark.parametrize("query", ["", "?list-type=2&prefix=a", "?versions", "?uploads"])
+@minio_differs("is_told_to_use_version_4", ALTERABLE)
+def test_a_version_2_url_lists_no_bucket(main, nobody, bucket, query):
+    assert is_told_to_use_version_4(nobody.send("GET", url_v2(main, "GET", bucket + query)))
+
+
+@minio_differs("is_told_to_use_version_4", ALTERABLE)
+def test_a_version_2_url_lists_no_buckets_or_parts(main, nobody, key):
+    upload = f"{key}?uploadId={main.ask('POST', f'{key}?uploads').xml.findtext('UploadId')}"
+    for target in ("/", upload):
+        assert is_told_to_use_version_4(nobody.send("GET", url_v2(main, "GET", target)))
+    assert nobody.send("PUT", url_v2(main, "PUT", f"{upload}&partNumber=1"), b"x").status == 200
+    assert nobody.send("DELETE", url_v2(main, "DELETE", upload)).status == 204
+
+
+@minio_differs("is_told_to_use_version_4", ALTERABLE)
+def test_a_version_2_url_for_a_setting_cannot_delete_the_bucket(main, nobody, empty_bucket):
+    """boto3 omits publicAccessBlock from its signature, so this is what remains of its URL without the parameter."""
+    for path in (empty_bucket, f"{empty_bucket}/"):
+        assert is_told_to_use_version_4(nobody.send("DELETE", url_v2(main, "DELETE", path)))
+    assert main.head(empty_bucket).status == 200
+
+
+@minio_differs("is_told_to_use_version_4", UNSIGNED_V2)
+def test_a_version_2_url_for_the_attributes_cannot_read_the_body(main, nobody, key):
+    main.put(key, b"secret")
+    url = url_v2(main, "GET", key, {"x-amz-object-attributes": "ETag"})
+    assert is_told_to_use_version_4(nobody.send("GET", url))
+    assert "s3v4" in nobody.send("GET", f"{url}&attributes").xml.findtext("Detail")
 
 
 @minio_differs(
@@ -212,9 +251,7 @@ def test_version_2_verifies_the_sha256_of_the_body(nobody, main, key, content, s
     assert main.get(key).status == (200 if status == 200 else 404)
 
 
-@minio_differs("403 == 200", "MinIO refuses this signature. boto3 signs CreateBucket in this way, so we accept it.")
-def test_version_2_may_sign_a_buckets_path_with_a_final_slash(nobody, main, bucket, key):
-    assert nobody.send("GET", url_v2(main, "GET", f"{bucket}/").replace("/?", "?")).status == 200
+def test_version_2_may_not_add_a_final_slash_to_a_key(nobody, main, key):
     for path in (key, "/" + quote(key[1:], safe="")):
         assert nobody.send("GET", url_v2(main, "GET", f"{path}/").replace("/?", "?")).status == 403
 

@@ -54,7 +54,7 @@ TOPICS: Mapping[str, tuple[CommonSetting, ...]] = {
         CommonSetting(
             "Old S3 signatures",
             ("s3api.allow_signature_v2",),
-            "Accept signature version 2 only in presigned URLs and forms (urls), everywhere (yes) or nowhere (no).",
+            "Accept signature version 2 only in forms and URLs of objects (urls), also in headers (yes) or never (no).",
         ),
         CommonSetting(
             "Trusted load balancers",

@@ -128,11 +128,8 @@ class Authentication:
         if "X-Amz-Algorithm" in query or "X-Amz-Signature" in query:
             return self._version_4(environ, signature_v4.claim_of_query(query), now_s)
         if not (self._accepts_v2_headers if authorization else self._accepts_v2_urls):
-            raise SignatureVersionRefused(
-                "InvalidRequest",
-                "Sign the request with AWS4-HMAC-SHA256 (signature_version s3v4 in boto3 and aws). The setting "
-                "allow_signature_v2 does not allow signature version 2 for this request.",
-            )
+            why = "The setting allow_signature_v2 does not allow signature version 2 for this request."
+            raise SignatureVersionRefused("InvalidRequest", f"{why} {signature_v2.ADVICE}")
         return self._version_2(environ, authorization, query, now_s, bucket_of_host)
 
     def still_valid(self, key: AccessKey, environ: Environ, now_s: float) -> AccessKey:
@@ -263,6 +260,8 @@ class Authentication:
                 raise S3Error("AccessDenied", "The request requires a valid Date or X-Amz-Date header.") from None
         else:
             claim = signature_v2.claim_of_query(query)
+            level = target_of(environ["PATH_INFO"], bucket_of_host).level
+            signature_v2.check_url(environ["REQUEST_METHOD"], level, query)
             expires = claim.expires or ""
             until_s = int(expires[:15]) if expires.isascii() and expires.isdigit() else 0
             if now_s >= until_s:
@@ -275,7 +274,8 @@ class Authentication:
         text = signature_v2.string_to_sign(claim, environ, path)
         if not _is_signed_v2(key, claim, text):
             if not any(_is_signed_v2(key, claim, each) for each in variants.of_version_2(claim, environ, path)):
-                raise _mismatch(claim, text)
+                raise _mismatch(claim, text, why=signature_v2.mismatch_advice(query))
+        signature_v2.check_attributes(environ, query)
         content = _content(environ, is_required=False)
         if content in SIGNED_CHUNKS:
             raise S3Error("InvalidRequest", "A body in signed chunks requires signature version 4.")

@@ -1,7 +1,8 @@
 """AWS Signature Version 2: the string to sign, and its signature. Pure.
 
 boto3 and the aws command still presign URLs this way in us-east-1. The signature covers the method, the path, a few
-headers and the subresources. It does not cover the parameters of a listing, so the holder of a URL can change those.
+headers and the subresources. It does not cover the parameters of a listing, and clients omit the subresources that are
+newer than version 2. A URL is therefore accepted only for an operation on an object that lists nothing.
 Source: docs.aws.amazon.com/AmazonS3/latest/userguide/RESTAuthentication.html.
 """
 
@@ -17,9 +18,11 @@ from objstore.core.names import wsgi_of
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.query import Query, query_of, signed_name
 from objstore.s3.protocol.target import SUBRESOURCES
+from objstore.s3.standard_messages import SignatureVersionRefused
 
 VERSION = "AWS"
 PREFIX = f"{VERSION} "
+ADVICE = 'Sign with version 4: signature_version="s3v4" in the Config of boto3, or s3.signature_version in aws.'
 _SIGNED_PARAMETERS = SUBRESOURCES | {
     "partNumber", "response-cache-control", "response-content-disposition", "response-content-encoding",
     "response-content-language", "response-content-type", "response-expires", "select-type", "versionId",
@@ -55,6 +58,31 @@ def claim_of_query(parameters: Mapping[str, str]) -> ClaimV2:
     if missing:
         raise S3Error("AccessDenied", f"{missing[0]} is missing from the signed URL.")
     return ClaimV2(wsgi_of(parameters["AWSAccessKeyId"]), wsgi_of(parameters["Signature"]), parameters["Expires"])
+
+
+def check_url(method: str, level: str, query: Mapping[str, str]) -> None:
+    """Raises S3Error if the holder of a presigned URL could have changed it into this request.
+
+    boto3's signature for DeletePublicAccessBlock is that of DeleteBucket, and one for a prefix fits every listing.
+    A signature in a header is not checked in this way, because its signer sends it and hands it to nobody.
+    """
+    if level != "object" or (method == "GET" and "uploadId" in query):
+        why = "A presigned URL of signature version 2 is not accepted for buckets or listings, since it can be altered."
+        raise SignatureVersionRefused("InvalidRequest", f"{why} {ADVICE}")
+
+
+def check_attributes(environ: Mapping[str, Any], query: Mapping[str, str]) -> None:
+    """Raises S3Error for a GetObjectAttributes that has lost its subresource, and would now return the body."""
+    if "HTTP_X_AMZ_OBJECT_ATTRIBUTES" in environ and "attributes" not in query:
+        why = "Signature version 2 does not allow x-amz-object-attributes in another operation than its own."
+        raise SignatureVersionRefused("InvalidRequest", f"{why} {ADVICE}")
+
+
+def mismatch_advice(query: Mapping[str, str]) -> str:
+    """Returns the likely cause of a wrong signature, or ""."""
+    if SUBRESOURCES.isdisjoint(query):
+        return ""
+    return f"The signature must cover the subresource, but clients omit newer ones from version 2. {ADVICE}"
 
 
 def string_to_sign(

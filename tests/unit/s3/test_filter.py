@@ -69,6 +69,18 @@ def test_a_setting_selects_where_version_2_is_accepted(settings, of_url, of_head
     assert world.ask("GET", "/photos/a", headers=headers, is_signed=False).status == of_header
 
 
+@pytest.mark.parametrize("settings", [{"allow_signature_v2": "yes"}, {"minio_defaults": "yes"}], ids=str)
+def test_version_2_reaches_a_bucket_only_in_a_header(settings):
+    world, signer = World(OK, storage_domain="s3.example", **settings), Signer("admin:admin", SECRET)
+    url = signer.url_v2("DELETE", "/photos/", {}, 60, time.time())
+    for target, host in ((url, HOST), (url.removeprefix("/photos"), "photos.s3.example")):
+        answer = world.ask("DELETE", target, headers={"host": host}, is_signed=False)
+        assert answer.status == 400 and b"s3v4" in answer.body
+    # boto3 signs /photos/ and sends /photos.
+    headers = signer.header_v2("HEAD", "/photos/", {}, time.time())
+    assert world.ask("HEAD", "/photos", headers=headers, is_signed=False).status == 200
+
+
 def test_a_refused_signature_of_version_2_has_the_message_that_botocore_compares():
     headers = Signer("admin:admin", SECRET).header_v2("GET", "/photos/a", {}, time.time())
     body = World(OK).ask("GET", "/photos/a", headers=headers, is_signed=False).body.decode()
