@@ -215,7 +215,6 @@ def test_an_empty_value_neither_changes_the_operation_nor_weakens_it(main, store
     assert main.get(stored).body == b"content"
 
 
-@minio_differs("assert", "MinIO uses the first value.")
 @minio_differs("assert", "MinIO deletes the current object.")
 def test_an_empty_version_in_a_batch_deletes_nothing(main, stored):
     bucket, key = stored.lstrip("/").split("/", 1)
