@@ -45,6 +45,7 @@ from objstore.cluster.status.hardware import HardwareRecorder
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
+from objstore.consistency.quorum import majority
 from objstore.core.errors import DomainError
 from objstore.node.keymaster_check import keymaster_problems
 from objstore.ring.builder.file import load_builder
@@ -152,7 +153,7 @@ def _copy_patiently(directory: ClusterDirectory) -> tuple[bool, list[str]]:
             drives = {path: is_usable for _, path, is_usable in _drives_of(nodes)}
             result = _new_writer(directory, nodes)[1].write(drives, deadline_s)
             problems = _stale(result) or ([] if result.current else ["no drive is usable"])
-            if 2 * len(result.current) > len(drives):
+            if len(result.current) >= majority(len(drives)):
                 break
         except (DomainError, ConfigError, OSError) as error:  # Another change may have overlapped.
             problems = [_not_copied(error)]

@@ -179,8 +179,9 @@ HIDES_ERRORS = re.compile(
 
 def test_no_error_is_taken_for_a_missing_file():
     """The methods of an os.DirEntry, which must be called `entry`, do raise errors."""
-    # The configuration cannot import the runtime, and the console's pages are a part of the package.
-    exempt = {"runtime/disk/presence.py", "config/inifile.py", "config/shipped_files.py", "console/page_files.py"}
+    # These look only at the package's own files, at sysfs, or at a path that has just been read.
+    exempt = {"config/inifile.py", "config/shipped_files.py", "console/page_files.py", "runtime/host/block_devices.py"}
+    exempt.add("runtime/disk/presence.py")
     users = {relative(path) for path in MODULES if HIDES_ERRORS.search(path.read_text())}
     assert users - exempt == set(), "use objstore/runtime/disk/presence.py"
 

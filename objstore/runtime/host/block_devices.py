@@ -11,7 +11,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from objstore.runtime.disk import presence
 from objstore.runtime.host import procfs
 
 TEXT_MAX = 100
@@ -47,15 +46,15 @@ def hardware_of(path: Path, root: Path = Path("/")) -> DriveHardware:
     block = root / "sys/dev/block" / f"{os.major(number)}:{os.minor(number)}"
     if not os.major(number):  # Such a number belongs to no block device, but btrfs names one as its source.
         block = root / "sys/class/block" / Path(os.path.realpath(source)).name
-        if not (source.startswith("/dev/") and presence.exists(block)):
+        if not (source.startswith("/dev/") and block.exists()):
             return DriveHardware(point, ())
-    disks = dict.fromkeys(_whole_disks(block.resolve(strict=True))) if presence.exists(block.parent) else {}
+    disks = dict.fromkeys(_whole_disks(block.resolve(strict=True))) if block.parent.exists() else {}
     return DriveHardware(point, tuple(_described(disk, root) for disk in disks))
 
 
 def _whole_disks(block: Path) -> Iterator[Path]:
     """Follows a partition to its disk, and a mapped device or an array to its members."""
-    if presence.exists(block / "partition"):
+    if (block / "partition").exists():
         yield from _whole_disks(block.parent)
     elif members := sorted(block.glob("slaves/*")):
         for member in members:
