@@ -23,6 +23,7 @@ from pathlib import Path
 
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.sql import Connection
+from objstore.runtime.disk.writes import write_all
 
 LARGE_BYTES = 4 << 20
 """The size from which maintenance must not lock a whole database. An audit of a smaller one takes under 0.1 s."""
@@ -106,7 +107,7 @@ def copy(source: Path, target: Path, is_paced: bool = False) -> None:
         counters = set()
         for journal in sorted(journals - earlier, reverse=True):
             for offset, page in _former_pages(journal.read_bytes()):
-                os.pwrite(copied.fileno(), page, offset)
+                write_all(copied.fileno(), page, offset)
                 if offset == 0:
                     counters.add(int.from_bytes(page[_COUNTER]))
         if done < size or last < first or not counters.issuperset(range(first, last)):

@@ -18,6 +18,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from objstore.client.errors import ClientError
+from objstore.runtime.disk.writes import write_all
 
 PART_NAME = re.compile(r"\.objstore-[0-9a-f]{16}-[0-9A-Za-z]*\.part")
 _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
@@ -37,10 +38,7 @@ class PartialFile:
         return os.fstat(self.descriptor).st_size
 
     def write(self, data: bytes, position: int) -> None:
-        view = memoryview(data)
-        while view:
-            written = os.pwrite(self.descriptor, view, position)
-            view, position = view[written:], position + written
+        write_all(self.descriptor, data, position)
 
     def restart(self) -> None:
         """Discards the content."""

@@ -15,6 +15,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from objstore.runtime.disk.writes import write_all
 from objstore.runtime.net.listen import is_free
 
 FIRST, END = 61_000, 65_536
@@ -35,7 +36,7 @@ def take_block(count: int, ips: Iterable[str], counter_directory: Path = _COUNTE
 def _next_block(count: int, counter: Path) -> int:
     """Advances the counter. Without a usable counter, the block is chosen at random."""
     first = FIRST + secrets.randbelow(END - FIRST - count)
-    with suppress(OSError), open(os.open(counter, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600), "rb+", 0) as file:
+    with suppress(OSError), open(os.open(counter, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600), "rb") as file:
         status = os.fstat(file.fileno())
         # Any user can create files in this directory.
         if status.st_uid != os.geteuid() or not stat.S_ISREG(status.st_mode) or status.st_nlink != 1:
@@ -44,5 +45,5 @@ def _next_block(count: int, counter: Path) -> int:
         stored = file.read(len(str(END)))
         if stored.isdigit():
             first = int(stored) if FIRST <= int(stored) <= END - count else FIRST
-        os.pwrite(file.fileno(), str(first + count).encode(), 0)
+        write_all(file.fileno(), str(first + count).encode(), 0)
     return first

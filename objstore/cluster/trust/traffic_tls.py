@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.x509.oid import NameOID
 
+from objstore.runtime.disk.writes import write_all
 from objstore.runtime.host import kernel
 from objstore.wire.handshake import derived_secret
 
@@ -38,8 +39,8 @@ def tls_context(cluster_key: bytes, *, is_server: bool) -> ssl.SSLContext:
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
     # The ssl module loads a private key only from a path. This file exists only in the memory of the process.
-    with open(kernel.memfd_create("objstore-tls"), "wb", buffering=0) as file:
-        file.write(certificate + private)
+    with open(kernel.memfd_create("objstore-tls"), "wb") as file:
+        write_all(file.fileno(), certificate + private)
         context.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
     return context
 

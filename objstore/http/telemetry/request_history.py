@@ -23,6 +23,7 @@ from pathlib import Path
 
 from objstore.http.telemetry.request_counts import BOUNDS_S, RequestCounts
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.writes import write_all
 
 MINUTES = 1440
 _MAGIC = b"objstore day 1\n\0"
@@ -126,12 +127,12 @@ class RequestHistory:
                     return
                 for idle in range(max(last, at - MINUTES + 1), at):
                     if (found := _slot(os.pread(fd, _SLOT.size, _place(idle)))) is None or found[0] != idle:
-                        os.pwrite(fd, _SLOT.pack(idle, *Minute().numbers), _place(idle))
+                        write_all(fd, _SLOT.pack(idle, *Minute().numbers), _place(idle))
             place = _place(at)
             known = _slot(os.pread(fd, _SLOT.size, place))
             sum_ = known[1] + new if known is not None and known[0] == at else new
-            os.pwrite(fd, _SLOT.pack(at, *sum_.numbers), place)
-            os.pwrite(fd, _HEAD.pack(_MAGIC, self._counts.began_s, minute, *total.numbers), 0)
+            write_all(fd, _SLOT.pack(at, *sum_.numbers), place)
+            write_all(fd, _HEAD.pack(_MAGIC, self._counts.began_s, minute, *total.numbers), 0)
         finally:
             os.close(fd)
 

@@ -35,6 +35,7 @@ from objstore.core.errors import DeviceUnavailable
 from objstore.runtime import green
 from objstore.runtime.disk import failed_drives, wake_stamps
 from objstore.runtime.disk.wake_stamps import AWAKE_S
+from objstore.runtime.disk.writes import write_all
 from objstore.runtime.host.thread_speed import thread_speed
 
 TICK_S = 0.25
@@ -295,8 +296,8 @@ def quiet_for_s(recon_cache: Path, name: str) -> float | None:
 def probe(path: str) -> None:
     """Lists a drive's top directory, then writes, syncs and reads back a block of an anonymous file. Raises OSError."""
     os.listdir(path)
-    with tempfile.TemporaryFile(dir=path, prefix=".probe-", buffering=0) as file:
-        file.write(bytes(_PROBE_BYTES))
+    with tempfile.TemporaryFile(dir=path, prefix=".probe-") as file:
+        write_all(file.fileno(), bytes(_PROBE_BYTES))
         os.fsync(file.fileno())
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         os.pread(file.fileno(), _PROBE_BYTES, 0)

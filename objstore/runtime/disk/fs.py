@@ -22,6 +22,7 @@ from contextlib import AbstractContextManager, contextmanager
 
 from objstore.core.errors import LockTimeout
 from objstore.runtime.disk import presence
+from objstore.runtime.disk.writes import write_all
 from objstore.runtime.host.thread_speed import thread_speed
 
 _LOCK_POLL_S = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05)
@@ -165,13 +166,11 @@ class Fs:
 
     def write(self, fd: int, data: bytes | bytearray | memoryview) -> None:
         """Writes all of the data at the descriptor's position."""
-        view = memoryview(data)
-        while view:
-            view = view[os.write(fd, view) :]
+        write_all(fd, data)
 
     def write_at(self, fd: int, data: bytes, offset: int) -> None:
-        """Overwrites a few bytes with a single write, so that a reader sees all of them or none."""
-        os.pwrite(fd, data, offset)
+        """Writes all of the data at an offset. A concurrent reader may see a part of it."""
+        write_all(fd, data, offset)
 
     def set_direct_io(self, fd: int, is_on: bool) -> bool:
         """Turns direct I/O (O_DIRECT) on or off. Returns False if the file system does not support it."""

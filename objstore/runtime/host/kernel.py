@@ -9,6 +9,8 @@ import ctypes
 import mmap
 import os
 
+from objstore.runtime.disk.writes import write_all
+
 _RWF_NOWAIT = 8
 _HAS_READ_FLAGS = hasattr(os, "RWF_NOWAIT")
 _MFD_CLOEXEC = 1
@@ -47,7 +49,7 @@ def use_huge_pages(fd: int, size_bytes: int) -> None:
     """
     size_bytes -= size_bytes % _HUGE_PAGE_BYTES
     for offset in range(0, size_bytes, _HUGE_PAGE_BYTES):
-        os.pwrite(fd, b"\0", offset)  # The kernel skips a range without any page.
+        write_all(fd, b"\0", offset)  # The kernel skips a range without any page.
     with mmap.mmap(-1, size_bytes + _HUGE_PAGE_BYTES, mmap.MAP_PRIVATE) as reserved:
         start = ctypes.addressof(ctypes.c_char.from_buffer(reserved))
         aligned, size = ctypes.c_void_p(start + -start % _HUGE_PAGE_BYTES), ctypes.c_size_t(size_bytes)

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from objstore.runtime.disk.errors import unless_full
+from objstore.runtime.disk.writes import write_all
 from objstore.runtime.process import current
 
 _EXIT = "\0exit "
@@ -24,12 +25,12 @@ class Reporter:
 
     def say(self, text: str) -> None:
         if self._fd >= 0:
-            os.write(self._fd, text.replace("\n", " ").encode("utf-8", "backslashreplace") + b"\n")
+            write_all(self._fd, text.replace("\n", " ").encode("utf-8", "backslashreplace") + b"\n")
 
     def done(self, code: int) -> None:
         """Lets the parent exit with the given code."""
         if self._fd >= 0:
-            os.write(self._fd, f"{_EXIT}{code}\n".encode())
+            write_all(self._fd, f"{_EXIT}{code}\n".encode())
             os.close(self._fd)
             self._fd = -1
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from objstore.runtime import green
+from objstore.runtime.disk.writes import write_all
 from objstore.runtime.net.listen import BACKLOG, Address
 from objstore.runtime.process import current
 from objstore.runtime.process.idle import IDLE_RESOURCES
@@ -89,7 +90,7 @@ class Worker:
     def ready(self) -> None:
         """Notifies the supervisor that the program is serving requests."""
         if self._ready_fd >= 0:
-            os.write(self._ready_fd, READY)
+            write_all(self._ready_fd, READY)
             os.close(self._ready_fd)
             self._ready_fd = -1
 
@@ -98,7 +99,7 @@ class Worker:
         if self._ready_fd >= 0:
             text = "\n".join(line.replace("\n", " ") for line in lines)
             kind = POSTPONEMENT if is_temporary else REFUSAL
-            os.write(self._ready_fd, kind + text.encode("utf-8", "backslashreplace")[:REFUSAL_BYTES])
+            write_all(self._ready_fd, kind + text.encode("utf-8", "backslashreplace")[:REFUSAL_BYTES])
             os.close(self._ready_fd)
             self._ready_fd = -1
 

@@ -16,6 +16,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from objstore.runtime.disk.writes import write_all
+
 SEGMENT_BYTES = 4 << 20
 SEGMENTS_KEPT = 16
 _SEGMENT = re.compile(r"([0-9]{20})\.jsonl")
@@ -59,7 +61,7 @@ class LineSpool:
         """Appends whole lines, either all or none of them."""
         with self._locked():
             segments = self._segments() or [0]
-            with open(self._path(segments[-1]), "ab", buffering=0) as file:
+            with open(self._path(segments[-1]), "ab") as file:
                 size = append_whole(file.fileno(), data)
             if size >= self._segment_bytes:
                 with suppress(OSError):  # The lines are stored, and the next call tries again.
@@ -136,10 +138,9 @@ class LineSpool:
 
 def append_whole(fd: int, data: bytes) -> int:
     """Appends to a file whose lock the caller holds, and returns its size. A failure leaves no partial line behind."""
-    size, rest = os.fstat(fd).st_size, memoryview(data)
+    size = os.fstat(fd).st_size
     try:
-        while rest:
-            rest = rest[os.write(fd, rest) :]
+        write_all(fd, data)
     except OSError:
         with suppress(OSError):  # A pipe cannot be truncated.
             os.ftruncate(fd, size)

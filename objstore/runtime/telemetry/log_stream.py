@@ -26,6 +26,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
+from objstore.runtime.disk.writes import write_all
 from objstore.runtime.process import current
 from objstore.runtime.telemetry import logs
 from objstore.runtime.telemetry.recent_logs import copying_to
@@ -80,7 +81,7 @@ class CollectorHandler(logging.Handler):
 
     def _send(self, record: logging.LogRecord) -> None:
         for frame in frames(os.getpid(), self._encoded(record)):
-            os.write(self._pipe_fd, frame)
+            write_all(self._pipe_fd, frame)
 
     def _report(self, state: str) -> None:
         notice = _warning(f"standard output is {state}; logging to {self._path} instead")
@@ -88,7 +89,7 @@ class CollectorHandler(logging.Handler):
         # Standard error may be the same blocked pipe.
         with suppress(OSError):
             if _native_select([], [_STDERR], [], 0)[1]:
-                os.write(_STDERR, self._encoded(notice) + b"\n")
+                write_all(_STDERR, self._encoded(notice) + b"\n")
 
     def _encoded(self, record: logging.LogRecord) -> bytes:
         return self.format(record).encode("utf-8", "backslashreplace")

@@ -26,6 +26,7 @@ from pathlib import Path
 from objstore.runtime.concurrency import cohorts
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import NO_SPACE
+from objstore.runtime.disk.writes import write_all
 from objstore.runtime.process.current import own_pid
 
 SIZE_LIMIT = 32 << 20
@@ -161,13 +162,13 @@ class RotatedFile(logging.Handler):
             message = f"lines={self._dropped}: log lines were dropped, because the file system was full"
             notice = logging.LogRecord("objstore.logs", logging.WARNING, "", 0, message, None, None)
             text = f"\n{self.format(notice)}\n{text}"  # The last line in the file may be incomplete.
-        data, is_written = text.encode("utf-8", "backslashreplace"), False
         try:
-            is_written = os.write(self._current(), data) == len(data)
+            write_all(self._current(), text.encode("utf-8", "backslashreplace"))
+            self._dropped = 0
         except OSError as error:
             if error.errno not in NO_SPACE:
                 raise
-        self._dropped = 0 if is_written else self._dropped + line_count
+            self._dropped += line_count
 
     def _current(self) -> int:
         """Returns a descriptor of the file that is now at the path. The path is checked at most four times a second."""

@@ -22,6 +22,7 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.middleware.monitoring.activity import losses
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.writes import write_all
 from objstore.runtime.telemetry.line_spool import SpoolCursor, SpoolPage
 from objstore.wire.audit_batch import audit_rows, packed_batches
 
@@ -142,4 +143,4 @@ def _locked(path: Path) -> int | None:
 
 def _save(lock: int, cursor: SpoolCursor, lost_count: int) -> None:
     """Overwrites the file in one write of a fixed size, so that it is never partly old."""
-    os.pwrite(lock, f"{cursor} {lost_count}".ljust(100).encode(), 0)
+    write_all(lock, f"{cursor} {lost_count}".ljust(100).encode(), 0)
