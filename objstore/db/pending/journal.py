@@ -7,11 +7,16 @@ Each process keeps the unmerged records in memory, and reads the frames that oth
 Writers take the journal's lock, and sync after they have released it. A journal that is full, torn or damaged is never
 continued: a new file with the unmerged records replaces it.
 
+The same holds after a failed sync. Linux keeps the unwritten pages readable for a while, but no later sync writes them,
+so a frame behind them would follow a hole. The process that gets the error extends the file by one byte, which tells
+all others.
+
 The functions block, and raise OSError or LockTimeout.
 """
 
 from __future__ import annotations
 
+import errno
 import logging
 import os
 import threading
@@ -75,6 +80,7 @@ class _State:
     last_word: The end of the last frame, which has its checksum.
     synced_end: The offset up to which this process has synced the file, or 0 if it has not even synced its name.
     unbuilt: The key of each unbuilt database, by its hash.
+    has_failed_sync: Whether a sync had failed when the file was read. It is not regular then.
     """
 
     salt: bytes
@@ -86,6 +92,7 @@ class _State:
     synced_end: int = 0
     rows: dict[str, _Rows] = field(default_factory=dict)
     unbuilt: dict[str, str] = field(default_factory=dict)
+    has_failed_sync: bool = False
 
     def is_unbuilt(self, key: str) -> bool:
         return self.unbuilt.get(_hash_in(key)) == key
@@ -117,6 +124,7 @@ class RowJournal:
         self._lock_path = f"{self.directory}/.lock-{datadir}"
         self._mutex = threading.Lock()
         self._state: _State | None = None
+        self._failed_salt: bytes | None = None
 
     def peek(self, location: Location) -> JournalRows:
         """Takes no lock. If the journal needs a repair, every database seems to have a new record."""
@@ -168,7 +176,7 @@ class RowJournal:
         with self._mutex:
             rows, is_unbuilt = state.rows.get(key := _key(location)), state.is_unbuilt(key)
             data, end = (bytes(rows.data), rows.end) if rows else (b"", 0)
-        if is_durable and end > state.synced_end:
+        if is_durable and end > state.synced_end and not state.has_failed_sync:
             with suppress(FileNotFoundError):
                 self._sync(fs, state, fs.open_read(self.path))
         return data + LOST if state.has_loss else data, is_unbuilt
@@ -226,7 +234,9 @@ class RowJournal:
         Merged records must not return after that, because a later replica would take them for new ones.
         """
         with self.locked(fs):
-            if (state := self._current()) is not None and state.is_regular and state.end > state.synced_end:
+            if (state := self._current()) is not None and state.has_failed_sync:
+                self._replace(fs, state, 0)
+            elif state is not None and state.is_regular and state.end > state.synced_end:
                 self._sync(fs, state, fs.open_read(self.path))
             yield
 
@@ -268,11 +278,17 @@ class RowJournal:
             return _State(b"", 0, False, True) if presence.exists(self._witness_path) else None
         try:
             with self._mutex:
-                if (state := self._state) is None or not (state.is_regular and _follow(state, fd)):
+                state = self._state
+                if state is None or not state.is_regular or self._has_failed_sync(state, fd) or not _follow(state, fd):
                     state = self._state = _load(fd)
+                    if self._has_failed_sync(state, fd):
+                        state.has_failed_sync, state.is_regular = True, False
                 return state
         finally:
             os.close(fd)
+
+    def _has_failed_sync(self, state: _State, fd: int) -> bool:
+        return state.salt == self._failed_salt or os.lseek(fd, 0, os.SEEK_END) % 2 == 1
 
     def _exists(self, state: _State | None, location: Location) -> bool:
         return (state is not None and state.is_unbuilt(_key(location))) or bool(location.files())
@@ -317,11 +333,27 @@ class RowJournal:
         end = state.end
         try:
             fs.sync_data(fd)
+            # Linux reports an error only through the descriptors that were open before another one received it.
+            if self._has_failed_sync(state, fd):
+                raise OSError(errno.EIO, "a sync has failed for earlier rows", self.path)
+        except OSError:
+            self._note_failed_sync(fs, state, fd)
+            raise
         finally:
             os.close(fd)
         if not state.synced_end:  # The file's creator may have been killed before it could do this.
             fs.sync_directories((self.directory, self._device_path))
         state.synced_end = max(state.synced_end, end)
+
+    def _note_failed_sync(self, fs: Fs, state: _State, fd: int) -> None:
+        """Makes the next user replace the file. Unlike a page, its size is never evicted, and it needs no space."""
+        self._failed_salt = state.salt
+        with suppress(OSError):  # A file system that refuses this has shut down, or is read-only.
+            writable = fs.open_update(f"/proc/self/fd/{fd}")
+            try:
+                fs.truncate(writable, os.fstat(writable).st_size | 1)
+            finally:
+                os.close(writable)
 
     def _repaired(self, fs: Fs) -> _State | None:
         state = self._current()
