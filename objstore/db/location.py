@@ -22,6 +22,8 @@ from objstore.runtime.disk import presence
 
 ACCOUNTS = "accounts"
 CONTAINERS = "containers"
+SETTINGS = "settings"
+"""The top directory of the second copies (db/second_copy.py)."""
 _HASH = re.compile(r"[0-9a-f]{32}")
 _MOST_FILES = 2  # The retiring database and the fresh one. Older files are never read.
 

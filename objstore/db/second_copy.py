@@ -24,12 +24,12 @@ from typing import NamedTuple
 from objstore.core.part_power import HASH_BITS, is_partition_of
 from objstore.db import damage
 from objstore.db import metadata as meta
-from objstore.db.location import ACCOUNTS, CONTAINERS, Location
+from objstore.db.location import ACCOUNTS, CONTAINERS, SETTINGS, Location
 from objstore.db.pending.journal import journal_of
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
-DIRECTORY = "settings"
+DIRECTORY = SETTINGS
 _VERSION = b"1"
 
 
@@ -145,7 +145,7 @@ def remove_all(fs: Fs, drive: str, datadirs: tuple[str, ...] = (ACCOUNTS, CONTAI
 
 
 def hashes(drive: str, datadir: str) -> list[str]:
-    """Returns the names of a drive's copies, in any order. Raises OSError."""
+    """Returns the names of a drive's copies, and that of the row journal's witness, in any order. Raises OSError."""
     try:
         return os.listdir(f"{drive}/{DIRECTORY}/{datadir}")
     except FileNotFoundError, NotADirectoryError:

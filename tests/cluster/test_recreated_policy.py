@@ -17,7 +17,8 @@ def test_a_node_that_was_down_does_not_bring_the_old_policy_back(tmp_path):
     with closing(Cluster(tmp_path / "c", nodes=3, policies=("gold:3", "silver:3"))) as cluster:
         cluster.start("--no-daemons")
         assert cluster.request("PUT", "/box", headers={"X-Storage-Policy": "gold"})[0] == 201
-        until(lambda: len(list(cluster.directory.nodes.glob("*/*/settings/containers/*"))) >= 3, "it has all replicas")
+        copies = "*/*/settings/containers/[0-9a-f]*"
+        until(lambda: len(list(cluster.directory.nodes.glob(copies))) >= 3, "it has all replicas")
         with cluster.killed("n1"):
             until(lambda: cluster.request("DELETE", "/box")[0] in (204, 404), "the bucket is deleted")
             assert cluster.request("PUT", "/box", headers={"X-Storage-Policy": "silver"})[0] == 201

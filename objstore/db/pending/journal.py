@@ -25,9 +25,10 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
+from itertools import filterfalse
 from typing import NamedTuple
 
-from objstore.db.location import Location, locations, partitions
+from objstore.db.location import SETTINGS, Location, locations, partitions
 from objstore.db.pending import journal_file
 from objstore.db.pending.journal_file import ADD, CREATE, REPLACE, STRIPE_BYTES, WORD_BYTES, Frame
 from objstore.runtime.disk import presence
@@ -36,7 +37,7 @@ from objstore.runtime.disk.errors import NO_SPACE
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.prepared import word_at
 
-DIRECTORY = "row_journal"
+DIRECTORY, WITNESS = "row_journal", "journal"
 SPARE_BYTES_MAX = 512 << 10
 """Each new journal has twice the prepared space of a full one, up to this, which holds about 2,000 rows."""
 LOST = b":lost in the row journal"
@@ -93,6 +94,7 @@ class _State:
     rows: dict[str, _Rows] = field(default_factory=dict)
     unbuilt: dict[str, str] = field(default_factory=dict)
     has_failed_sync: bool = False
+    has_witnesses: bool = False
 
     def is_unbuilt(self, key: str) -> bool:
         return self.unbuilt.get(_hash_in(key)) == key
@@ -120,7 +122,9 @@ class RowJournal:
         self._device_path, self._datadir = device_path, datadir
         self.directory = f"{device_path}/{DIRECTORY}"
         self.path = f"{self.directory}/{datadir}.v1"
-        self._witness_path = f"{self.directory}/{datadir}.used"
+        # The second witness survives the loss of the folder. It is among the second copies (db/second_copy.py), because
+        # every release that removes a journal also empties their directory.
+        self._witnesses = f"{self.directory}/{datadir}.used", f"{device_path}/{SETTINGS}/{datadir}/{WITNESS}"
         self._lock_path = f"{self.directory}/.lock-{datadir}"
         self._mutex = threading.Lock()
         self._state: _State | None = None
@@ -225,7 +229,7 @@ class RowJournal:
 
     @property
     def is_in_use(self) -> bool:
-        return presence.is_dir(self.directory)
+        return presence.is_dir(self.directory) or self._has_witness()
 
     @contextmanager
     def removing(self, fs: Fs) -> Iterator[None]:
@@ -261,9 +265,9 @@ class RowJournal:
             known = map(self._location, list(state.rows) if state else ())
             waiting = [each for each in known if self._exists(state, each)]
             if not waiting:
-                for path in (self._witness_path, self.path, f"{self.path}.tmp", self._lock_path):
+                for path in (*self._witnesses, self.path, f"{self.path}.tmp", self._lock_path):
                     if fs.unlink(path):
-                        fs.sync_directory(self.directory)
+                        fs.sync_directory(os.path.dirname(path))
         fs.remove_directory(self.directory)
         return waiting
 
@@ -275,7 +279,7 @@ class RowJournal:
             fd = os.open(self.path, os.O_RDONLY | os.O_CLOEXEC)
         except FileNotFoundError, NotADirectoryError:
             self._state = None
-            return _State(b"", 0, False, True) if presence.exists(self._witness_path) else None
+            return _State(b"", 0, False, True) if self._has_witness() else None
         try:
             with self._mutex:
                 state = self._state
@@ -286,6 +290,9 @@ class RowJournal:
                 return state
         finally:
             os.close(fd)
+
+    def _has_witness(self) -> bool:
+        return any(map(presence.exists, self._witnesses))
 
     def _has_failed_sync(self, state: _State, fd: int) -> bool:
         return state.salt == self._failed_salt or os.lseek(fd, 0, os.SEEK_END) % 2 == 1
@@ -313,6 +320,9 @@ class RowJournal:
         if state is None or not state.is_regular or state.end + len(data) + WORD_BYTES > state.capacity:
             state = self._replace(fs, state, journal_file.size_of(frames))
             data = journal_file.encode(frames, state.salt, state.end)
+        if not state.has_witnesses:
+            with suppress(OSError):  # The next write gets another chance.
+                self._create_witnesses(fs, state)
         offset, fd = state.end, fs.open_update(self.path)
         try:
             journal_file.write(fs, fd, data, offset)
@@ -406,8 +416,16 @@ class RowJournal:
         finally:
             os.close(fd)
         fs.sync_directories((self.directory, self._device_path))
-        with suppress(OSError):  # The next journal gets another chance.
-            os.close(fs.open_append(self._witness_path))
+
+    def _create_witnesses(self, fs: Fs, state: _State) -> None:
+        """A witness without a journal means a loss, so the journal's name must be durable first."""
+        for path in filterfalse(presence.exists, self._witnesses):
+            if not state.synced_end:
+                fs.sync_directories((self.directory, self._device_path))
+            changed = fs.create_directories(directory := os.path.dirname(path))
+            os.close(fs.open_append(path))
+            fs.sync_directories((directory, *changed))
+        state.has_witnesses = True
 
 
 @lru_cache(maxsize=1024)

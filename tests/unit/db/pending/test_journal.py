@@ -15,6 +15,7 @@ import pytest
 from objstore.core.errors import DriveFull, NotFound
 from objstore.core.listing import Selection
 from objstore.core.part_power import partition_at
+from objstore.db import second_copy
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.damage import Loss
 from objstore.db.database import Databases
@@ -215,13 +216,15 @@ def harm(path, how):
     data = path.read_bytes()
     if how == "missing":
         return path.unlink()
+    if how == "missing folder":
+        return shutil.rmtree(path.parent)
     zeroed = {"one copy": [0], "both copies": [0, STRIPE_BYTES], "truncated": []}[how]
     for at in zeroed:
         data = data[: at + 64] + bytes(SECTOR) + data[at + 64 + SECTOR :]
     return path.write_bytes(data if zeroed else data[:100])
 
 
-@pytest.mark.parametrize("how", ["one copy", "both copies", "truncated", "missing"])
+@pytest.mark.parametrize("how", ["one copy", "both copies", "truncated", "missing", "missing folder"])
 def test_damage_is_repaired_from_the_other_copy_or_marks_the_listings(make, how):
     written, other = make("a"), make("b")
     written.add(row("o"))
@@ -283,3 +286,96 @@ def test_the_rows_of_both_formats_are_listed_after_a_change_of_the_format(make):
     assert all(unmerged.sizes(broker.database.location))
     assert broker.view(lambda connection, state: None, is_complete=True)[0].info.object_count == 4
     assert len(names_in(broker)) == 4 and not unmerged.size(broker.database.location)
+
+
+def test_short_writes_lose_no_row(make, monkeypatch):
+    broker, names, pwrite = make("c"), [f"o{number:02}" for number in range(10)], os.pwrite
+    monkeypatch.setattr(os, "pwrite", lambda fd, data, offset: pwrite(fd, data[: len(data) // 2 + 1], offset))
+    for name in names:
+        broker.add(row(name))
+    restart()
+    assert names_in(broker) == names and broker.database.loss() is Loss.NONE
+
+
+class FailedSync(Fs):
+    """Fails one sync. As in Linux, its pages stay readable until they are evicted, and no later sync writes them."""
+
+    def __init__(self, path):
+        super().__init__()
+        self._path, self._durable = path, path.read_bytes()
+
+    def sync_data(self, fd):
+        cached, self._inode = self._path.read_bytes(), os.fstat(fd).st_ino
+        self._lost = [at for at in range(0, len(cached), SECTOR) if cached[at:][:SECTOR] != self._durable[at:][:SECTOR]]
+        raise OSError(errno.EIO, "failed")
+
+    def evict(self):
+        with open(self._path, "r+b") as file:
+            for at in self._lost if os.fstat(file.fileno()).st_ino == self._inode else ():
+                os.pwrite(file.fileno(), self._durable[at : at + SECTOR], at)
+
+
+@pytest.mark.parametrize("next_writer", ["the same", "a running one", "a new one"])
+def test_no_row_is_appended_behind_a_failed_sync(make, next_writer):
+    location, fs = make("c").database.location, Fs()
+    failed, running, new, reader = (RowJournal(location.device_path, CONTAINERS) for _ in range(4))
+    failed.append(fs, [JournalAppend(location, b":first")])
+    assert running.read(fs, location) == reader.read(fs, location) == b":first"
+    with pytest.raises(OSError, match="failed"):
+        failed.append(failing := FailedSync(Path(failed.path)), [JournalAppend(location, b":" * 3000)])
+    writer = {"the same": failed, "a running one": running, "a new one": new}[next_writer]
+    with open(failed.path, "rb"):  # The inode's number must not be reused.
+        for _ in range(5):
+            writer.append(fs, [JournalAppend(location, b":acknowledged")])
+        failing.evict()
+    data = reader.read(fs, location)
+    assert data.startswith(b":first") and data.endswith(b":acknowledged" * 5)
+
+
+def test_a_sync_acknowledges_nothing_if_that_of_an_earlier_row_has_failed_meanwhile(make):
+    """Linux does not report the error through a descriptor that was opened after another one had received it."""
+    location = make("c").database.location
+    first, second = (RowJournal(location.device_path, CONTAINERS) for _ in range(2))
+    first.append(Fs(), [JournalAppend(location, b":first")])
+
+    class Overtaken(Fs):
+        def sync_data(self, fd):
+            with pytest.raises(OSError, match="failed"):
+                first.read(FailedSync(Path(first.path)), location, is_durable=True)
+
+    with pytest.raises(OSError, match="a sync has failed"):
+        second.append(Overtaken(), [JournalAppend(location, b":second")])
+    second.append(Fs(), [JournalAppend(location, b":third")])
+    assert first.read(Fs(), location).endswith(b":third")
+
+
+def test_a_full_drive_serves_its_rows_after_a_failed_sync(make):
+    (broker := make("c")).add(row("o"))
+    location, full = broker.database.location, OSError(errno.ENOSPC, "full")
+    rows = RowJournal(location.device_path, CONTAINERS)
+    before = rows.read(Fs(), location)
+    with pytest.raises(OSError, match="full"):
+        rows.append(RecordingFs(fail={"sync": full}), [JournalAppend(location, b":later")])
+    assert rows.read(RecordingFs(fail={"write": full}), location, is_durable=True).startswith(before)
+
+
+def witness_of(broker):
+    return Path(broker.database.location.device_path, second_copy.DIRECTORY, CONTAINERS, journal.WITNESS)
+
+
+def test_the_journal_of_an_earlier_release_gets_its_witness_at_the_next_write(make):
+    (broker := make("c")).add(row("o"))
+    witness_of(broker).unlink()
+    restart()
+    assert names_in(broker) == ["o"] and broker.database.loss() is Loss.NONE and witness_of(broker).exists()
+
+
+def test_a_journal_that_has_been_removed_with_the_format_is_no_loss(make):
+    """Release 0.6 does not know the witness, but removes every file from the directory of the second copies."""
+    (broker := make("c")).add(row("o"))
+    broker.database.flush()
+    shutil.rmtree(path_of(broker).parent)
+    second_copy.remove_all(Fs(), broker.database.location.device_path)
+    restart()
+    broker.add(row("p"))
+    assert names_in(broker) == ["o", "p"] and broker.database.loss() is Loss.NONE
