@@ -125,8 +125,10 @@ class UnbuiltDatabases:
         """Durably builds those databases of one drive that have no file yet. They share their syncs."""
         fs = self._fs
         with ExitStack() as stack:
-            drafts = [draft for each in locations if (draft := self._draft(each, describe, stack)) is not None]
-            fs.sync_together([each.fd for each in drafts])
+            # Once a file has its name, closing a descriptor would release the locks of every connection to it.
+            with ExitStack() as opened:
+                drafts = [draft for each in locations if (draft := self._draft(each, describe, stack, opened))]
+                fs.sync_together([each.fd for each in drafts])
             # Another builder may have created these directories, and not yet synced them.
             fs.sync_directories(sorted({path for each in drafts for path in _parents(each.location)}))
             installed = [each for each in drafts if self._install(each)]
@@ -161,7 +163,10 @@ class UnbuiltDatabases:
             self._kind.merge_rows(handle.connection, found.rows[1:])
             yield handle
 
-    def _draft(self, location: Location, describe: Describe | None, stack: ExitStack) -> _Draft | None:
+    def _draft(
+        self, location: Location, describe: Describe | None, stack: ExitStack, opened: ExitStack
+    ) -> _Draft | None:
+        """Closing `opened` closes the draft's descriptor, and closing `stack` removes the draft."""
         fs, data = self._fs, journal_of(location).read_unbuilt(self._fs, location)
         if data is None or location.files():
             return None
@@ -173,7 +178,7 @@ class UnbuiltDatabases:
         fs.create_directories(location.directory)
         fd, path = fs.open_temporary(location.directory, suffix=".db.tmp")
         stack.callback(fs.unlink, path)
-        stack.callback(os.close, fd)
+        opened.callback(os.close, fd)
         fs.write(fd, stamped(image))
         if annotate is not None:
             annotate(path, os.fstat(fd).st_ino)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 
 from objstore.runtime.disk.fs import Fs
+from tests.support.descriptors import open_descriptors
 
 
 class PowerCut(BaseException):
@@ -70,6 +72,8 @@ class RecordingFs(Fs):
 
     def rename(self, source: str, target: str) -> None:
         self._do("rename", source, target)
+        is_open = target.endswith(".db") and _is_open(source)
+        assert not is_open, f"closing {source} later would release SQLite's locks on {target}"
         super().rename(source, target)
 
     def unlink(self, path: str) -> bool:
@@ -90,6 +94,12 @@ class RecordingFs(Fs):
             if event[0] == effect and event[-1].endswith(ending):
                 return index
         raise AssertionError(f"{effect} {ending} is not in {self.events}")
+
+
+def _is_open(path: str) -> bool:
+    """A descriptor with O_PATH does not count, because closing it releases no lock."""
+    numbers = (int(number) for number, target in open_descriptors() if target == path)
+    return any(not fcntl.fcntl(number, fcntl.F_GETFL) & os.O_PATH for number in numbers)
 
 
 def _target(fd: int) -> str:

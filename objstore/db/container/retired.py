@@ -87,17 +87,19 @@ def _successor(connection: Connection, location: Location) -> str | None:
 def _write_successor(fs: Fs, old: Connection, target: str) -> None:
     fd, temporary = fs.open_temporary(os.path.dirname(target), suffix=".db.tmp")
     try:
-        with closing(connect(temporary)) as new:
-            new.execute("PRAGMA synchronous = OFF")
-            new.execute("PRAGMA journal_mode = MEMORY")
-            page_checksums.inherit(old, new)
-            new.execute("BEGIN")
-            _copy_tables(old, new)
-            new.execute("COMMIT")
-        fs.sync(fd)
+        try:
+            with closing(connect(temporary)) as new:
+                new.execute("PRAGMA synchronous = OFF")
+                new.execute("PRAGMA journal_mode = MEMORY")
+                page_checksums.inherit(old, new)
+                new.execute("BEGIN")
+                _copy_tables(old, new)
+                new.execute("COMMIT")
+            fs.sync(fd)
+        finally:
+            os.close(fd)  # After the rename, this would release the locks of every connection to the file.
         fs.rename_durable(temporary, target)
     finally:
-        os.close(fd)
         fs.unlink(temporary)
 
 

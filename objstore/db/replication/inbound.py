@@ -164,7 +164,7 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
     if database.exists or not database.read_in_thread(presence.is_file, arrived):
         return False
     target = f"{location.directory}/{final_name}" if final_name else location.new_path
-    own = _own_path(arrived)
+    own = own_path(arrived)
 
     def prepare() -> bool:
         if not _take(fs, arrived, own):
@@ -198,7 +198,7 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
     if current is None or not database.read_in_thread(presence.is_file, arrived):
         return False
     identity = database.read_in_thread(identity_of, current)
-    own = _own_path(arrived)
+    own = own_path(arrived)
 
     def prepare() -> int | None:
         if not _take(fs, arrived, own):
@@ -248,7 +248,7 @@ def _known_rows(connection: Connection, other: Connection, datadir: str) -> int:
     return point if _MERGED_AGAIN_MAX < point <= last else -1
 
 
-def _own_path(arrived: str) -> str:
+def own_path(arrived: str) -> str:
     """Returns the path to which one request moves a received file.
 
     A replicator and a read repair that send a database at the same time use the same name. Under that name, one request

@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import errno
 import os
+from contextlib import suppress
 from functools import partial
 
 from objstore.core.errors import BadRequest, BodyTooLarge, InsufficientStorage
 from objstore.db.database import Databases
+from objstore.db.replication.inbound import own_path
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -39,10 +41,25 @@ def receive(databases: Databases, device_path: str, reserve: Reserve, piece: Fil
 
 
 def _write(fs: Fs, directory: str, name: str, offset: int, data: bytes) -> None:
-    """Appends a piece, in a native thread. Symbolic links are not followed."""
+    """Appends a piece, in a native thread.
+
+    The file has a private name while it is open. Another request could otherwise install it meanwhile, and this one
+    would write to a live database and release SQLite's locks on it.
+    """
     fs.make_directories(directory)
-    path = f"{directory}/{name}"
-    flags = os.O_WRONLY | os.O_NOFOLLOW | os.O_CLOEXEC
+    private = own_path(path := f"{directory}/{name}")
+    with suppress(FileNotFoundError):
+        fs.rename(path, private)
+    try:
+        _append(fs, private, name, offset, data)
+    finally:
+        with suppress(FileNotFoundError):
+            fs.rename(private, path)
+
+
+def _append(fs: Fs, path: str, name: str, offset: int, data: bytes) -> None:
+    """Symbolic links are not followed."""
+    directory, flags = os.path.dirname(path), os.O_WRONLY | os.O_NOFOLLOW | os.O_CLOEXEC
     try:
         fd = os.open(path, flags | os.O_CREAT, 0o600) if offset == 0 else os.open(path, flags)
     except OSError as error:

@@ -12,6 +12,8 @@ from objstore.db.replication import inbound
 from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.sync_points import sync_points
 from objstore.runtime import green
+from objstore.runtime.disk.fs import Fs
+from objstore.wire.replication.replicate_database import FilePiece
 from tests.support.backends import SECRETS, account_server, container_server
 from tests.support.clock import SimClock
 from tests.support.databases import container_databases
@@ -175,6 +177,18 @@ def test_a_second_request_for_a_received_file_cannot_take_it_from_the_first(app,
     )
     assert rpc(app, "complete_rsync", "sender-id", path=f"/sdb2/7/{HASH}").status == 204
     assert names and "sender-id" not in names
+
+
+def test_a_file_cannot_be_installed_while_a_piece_is_being_written_to_it(app, tmp_path, monkeypatch):
+    write, names, other = Fs.write, [], f"/sdb2/7/{HASH}"
+    monkeypatch.setattr(
+        Fs, "write", lambda *given: names.extend(os.listdir(tmp_path / "sdb2" / "tmp")) or write(*given)
+    )
+    (tmp_path / "sdb2").mkdir(exist_ok=True)
+    for offset, status in ((0, 202), (1, 202), (5, 400)):
+        assert call(app, "REPLICATE", other, dict(FilePiece("copy", offset).headers()), body=b"x").status == status
+    assert len(names) == 2 and "copy" not in names
+    assert {path.name: path.read_bytes() for path in (tmp_path / "sdb2" / "tmp").iterdir()} == {"copy": b"xx"}
 
 
 def test_rsync_then_merge_keeps_rows_of_both(app, tmp_path):
