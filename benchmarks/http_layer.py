@@ -30,6 +30,7 @@ from contextlib import contextmanager
 from objstore.http.client.api import ConnectionPool, request
 from objstore.http.server.listener import Server, ServerLimits
 from objstore.runtime import green
+from tests.support.open_traffic import OPEN
 
 ANSWER = bytes(4096)
 FILE_BYTES = 1 << 30
@@ -169,7 +170,7 @@ def requests(options) -> None:
 def client(options) -> None:
     """Measures sixteen green threads, each of which sends requests sequentially."""
     with server(trivial) as process:
-        pool = ConnectionPool()
+        pool = ConnectionPool(OPEN)
         host, port = process.address
         headers = [("Host", "h"), ("X-Timestamp", "1795232188.14071"), ("X-Trans-Id", "tx0"), ("User-Agent", "b")]
         counts = [0] * 16
@@ -207,7 +208,7 @@ def file_app(path: str) -> Callable:
 
 
 def relay_app(address) -> Callable:
-    pool = ConnectionPool()
+    pool = ConnectionPool(OPEN)
 
     def app(environ, start_response):
         connection = pool.connect(*address, 1)

@@ -30,6 +30,7 @@ from objstore.http.server.listener import Server
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.runtime.checksum import crc32c, crc_text
 from objstore.runtime.green import spawn
+from tests.support.open_traffic import OPEN
 
 SMALL_BYTES, TIMEOUT_S = 4096, 5.0
 SMALL, LARGE = os.urandom(SMALL_BYTES), os.urandom(1 << 20) * 64
@@ -87,7 +88,7 @@ class Driver:
     def __init__(self, port: int, rows_port: int) -> None:
         self._port = port
         self._rows_port = rows_port
-        self._pool = ConnectionPool()
+        self._pool = ConnectionPool(OPEN)
         self._pieces = upload_pieces(LARGE)
         self._small_etag = hashlib.md5(SMALL).hexdigest()
         self.count = 0

@@ -21,6 +21,7 @@ from pathlib import Path
 from benchmarks.large_cluster.figures import Figures
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import SyncStateStore
+from objstore.http.client.api import ConnectionPool
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.readiness import ReadinessQuestion
 from objstore.http.wsgi.response import Response
@@ -38,6 +39,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
 from tests.support.large_cluster import DRIVES, LargeCluster
+from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import KINDS, PATIENT, ProxyClient
 
 _CLIENTS = 16
@@ -150,7 +152,7 @@ def _spread(etc: Path, kind: str, paths: Iterator[str]) -> Iterator[str]:
 def _replicator(figures: Figures, etc: Path, root: Path, own: tuple[str, int]) -> None:
     """Runs the parts of an idle pass that depend on the cluster's size: token checks, sync state and ring lookups."""
     ring, clock, traffic = load_shared(etc / "object.ring.gz"), SimClock(), Counter[str]()
-    calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(60, 60)))
+    calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(60, 60), ConnectionPool(OPEN)))
     drives = local_devices(ring, {own[0]}, own[1]).values()
     caches = []
     for drive in drives:

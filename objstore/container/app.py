@@ -23,6 +23,7 @@ from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.db.container.broker import KIND
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.client.api import ConnectionPool, request
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
@@ -76,7 +77,7 @@ def make_app(
     updates = AccountUpdates(
         send or _sender(settings.conn_timeout),
         timeout_s=settings.node_timeout,
-        unresponsive=unresponsive or UnresponsiveServers(),
+        unresponsive=unresponsive or UnresponsiveServers.of(current_identity()),
         logger=logger,
         is_strong=cluster.is_strong,
     )
@@ -134,7 +135,12 @@ def app_factory(global_conf: dict[str, str], **local_conf: str) -> BackendApp:
     is_handoff = _handoffs(cluster, server.bind_ip, server.bind_port or ROLE_PORTS["container-server"])
     clock, ring = SystemClock(), ReloadingRing(cluster.swift_dir / "container.ring.gz")
     timeouts = Timeouts(settings.conn_timeout, settings.node_timeout)
-    calls = NodeClient("container-server", timeouts, unresponsive=UnresponsiveServers())
+    calls = NodeClient(
+        "container-server",
+        timeouts,
+        ConnectionPool(current_identity()),
+        unresponsive=UnresponsiveServers.of(current_identity()),
+    )
     shards = ShardUpkeep(calls, lambda: ring.current, cluster.secrets, clock)
     account_ring = ReloadingRing(cluster.swift_dir / "account.ring.gz")
     accounts = _account_nodes(cluster, account_ring)
@@ -187,7 +193,7 @@ def _delete(service: ContainerService, request: Request) -> Response:
 
 def _sender(connect_timeout_s: float) -> Send:
     """Returns a Send function with its own connection pool, which is filled after the fork."""
-    pool = ConnectionPool()
+    pool = ConnectionPool(current_identity())
 
     def send(node: UpdateTarget, target: str, headers: list[tuple[str, str]], timeout_s: float) -> int:
         framed = [("Host", format_address((node.host, node.port))), *headers, ("Content-Length", "0")]

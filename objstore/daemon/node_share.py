@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Iterable
 from functools import partial
 
 from objstore.http.client.api import ConnectionPool, PeerError
+from objstore.http.client.peer_identity import current_identity
 from objstore.ring.model import Ring
 from objstore.runtime.net.interfaces import local_addresses
 
@@ -93,7 +94,7 @@ class NodeShares:
         self._addresses = local_addresses(ip), local_addresses()
         self._port = port
         self._monotonic = monotonic
-        self._can_reach = can_reach or partial(can_connect, pool=ConnectionPool())
+        self._can_reach = can_reach or partial(can_connect, pool=ConnectionPool(current_identity()))
         self._seen: dict[str, tuple[float, bool]] = {}
 
     def rank(self, key: str) -> int:
@@ -113,11 +114,10 @@ class NodeShares:
         return is_reachable
 
 
-def can_connect(ip: str, port: int, pool: ConnectionPool | None = None) -> bool:
-    """Returns whether a server listens at the address. If `pool` has a cluster identity, a server of another cluster
-    does not count."""
+def can_connect(ip: str, port: int, pool: ConnectionPool) -> bool:
+    """Returns whether a server listens at the address. A server of another cluster does not count."""
     try:
-        (pool or ConnectionPool()).connect_new(ip, port, CONNECT_TIMEOUT_S).close()
+        pool.connect_new(ip, port, CONNECT_TIMEOUT_S).close()
     except PeerError:
         return False
     return True

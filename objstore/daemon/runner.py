@@ -119,6 +119,7 @@ class Runner(Generic[J]):
     share: This process's drives, if several processes share the pass. None means all drives.
     cpu_s: Returns the CPU time that this process has used.
     drives_root: The directory that holds the node's drives, or None if their health is not monitored.
+    refusal_count: Returns how often peers have refused the pass's clients. A rise counts as a failure of the pass.
     """
 
     def __init__(
@@ -132,6 +133,7 @@ class Runner(Generic[J]):
         share: WorkerShare | None = None,
         cpu_s: Callable[[], float] = time.process_time,
         drives_root: str | None = None,
+        refusal_count: Callable[[], int] = lambda: 0,
     ) -> None:
         self._pass = the_pass
         self._schedule = schedule
@@ -141,6 +143,8 @@ class Runner(Generic[J]):
         self._share = share
         self._cpu_s = cpu_s
         self._drives_root = drives_root
+        self._refusal_count = refusal_count
+        self._refusals_seen = 0
         self._outages = 0
         self._has_lost_drive = False
         self._cpu_pace = Pacer(0.0)
@@ -206,6 +210,11 @@ class Runner(Generic[J]):
             is_discovered = self._run_jobs(scope, tally)
         finally:
             announcing.kill()
+        # Work that continues between two passes, such as the copier's, counts for the next one.
+        if (count := self._refusal_count()) > self._refusals_seen:
+            _log.error("daemon=%s refusals=%d: peers have refused requests", self.name, count - self._refusals_seen)
+            self._refusals_seen = count
+            tally.failed()
         report = tally.report(is_discovered and not self._is_stopping)
         self._ended(
             report, scope, has_failed_wholly=(not is_discovered or tally.has_failed_wholly) and not self._lacks_drive

@@ -11,6 +11,7 @@ from objstore.daemon.database_formats import FormatUpkeep
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.database import Databases
 from objstore.db.kind import DatabaseKind
+from objstore.http.client.peer_identity import current_identity
 from objstore.inventory.audits import has_peers
 from objstore.inventory.formats import PeerConfirmation
 
@@ -20,7 +21,7 @@ def auditor_of(
 ) -> DatabaseAuditor:
     logger = logging.getLogger(f"objstore.{context.name}")
     cluster = context.cluster
-    confirmation = PeerConfirmation.of(cluster, kind.server)
+    confirmation = PeerConfirmation.of(cluster, kind.server, current_identity())
     return DatabaseAuditor(
         context.name,
         Databases(kind, logger, idle_connections=IDLE_CONNECTIONS_PER_PASS, stored_format=cluster.stored_format),

@@ -33,9 +33,12 @@ from objstore.db.maintenance.lowering import lower_drive
 from objstore.db.stat_times import valid_time
 from objstore.db.sync_points import max_row
 from objstore.dbserver.server import DatabaseServer
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.refusals import PeerRefusals
 from objstore.http.status import HTTPStatus
 from objstore.inventory.handler import BUDGET_S
-from objstore.peers.failure import NodeFailure
+from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
@@ -63,13 +66,14 @@ def format_operations(server: DatabaseServer) -> dict[CheckOperation, Callable[.
 
 @dataclass(frozen=True, slots=True)
 class PeerConfirmation:
-    """Asks the primaries of a database whether they confirm a local replica. A failure counts as a refusal."""
+    """Asks the primaries of a database whether they confirm a local replica. One that fails does not."""
 
     ring: ReloadingRing
+    identity: ClusterIdentity
 
     @classmethod
-    def of(cls, cluster: Cluster, kind: str) -> PeerConfirmation:
-        return cls(ReloadingRing(cluster.swift_dir / f"{kind}.ring.gz"))
+    def of(cls, cluster: Cluster, kind: str, identity: ClusterIdentity) -> PeerConfirmation:
+        return cls(ReloadingRing(cluster.swift_dir / f"{kind}.ring.gz"), identity)
 
     def __call__(self, database: Database) -> bool:
         if (ring := self.ring.find()) is None:
@@ -78,12 +82,16 @@ class PeerConfirmation:
         primaries = ring.primaries(partition_at(location.hash, ring.part_power))
         if len(primaries) == 1:
             return True
-        with closing(NodeClient("objstore-auditor", _TIMEOUTS, headers=OF_A_DAEMON)) as client:
-            ask = partial(_ask, client, location.hash)
+        client = NodeClient("objstore-auditor", _TIMEOUTS, ConnectionPool(self.identity), headers=OF_A_DAEMON)
+        with closing(client):
+            ask = partial(_ask, client, self.identity.refusals, location.hash)
             own_id, settings = database.query(partial(_state, datadir=location.datadir))
             replies = {node: reply for node in primaries if (reply := ask(node, [])) and reply[1] == settings}
             peers = [node for node, reply in replies.items() if reply[0] != own_id]
             if len(replies) < majority(len(primaries)):
+                database.shared.logger.warning(
+                    "hash=%s: no majority confirms the settings, so the database gets no checksums yet", location.hash
+                )
                 return False
             needed = majority(len(primaries)) - (len(replies) - len(peers))
             # The replication hash, which the audit has checked, covers the whole of an account's rows.
@@ -124,10 +132,14 @@ def _doubted(
     return [row for row, count in zip(rows, votes, strict=True) if count < needed]
 
 
-def _ask(client: NodeClient, hash_hex: str, node: ReplicaLocation, rows: list[Row]) -> Any:
+def _ask(client: NodeClient, refusals: PeerRefusals, hash_hex: str, node: ReplicaLocation, rows: list[Row]) -> Any:
     body = encode_request(CheckOperation.COMPARE, {"hash_hex": hash_hex, "rows": rows})
     reply = client.request(node, CHECK, "/0", (), body, answer_bytes_max=1 << 26)
-    return None if isinstance(reply, NodeFailure) or reply.status != HTTPStatus.OK else json.loads(reply.body)
+    if isinstance(reply, NodeFailure):
+        return None
+    if reply.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
+        refusals.note(name_of(node), f"the server responded to a comparison with {reply.status}")
+    return json.loads(reply.body) if reply.status == HTTPStatus.OK else None
 
 
 def _compare(server: DatabaseServer, device: str, hash_hex: str, rows: Sequence[Row]) -> object:

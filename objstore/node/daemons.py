@@ -28,7 +28,7 @@ from objstore.daemon.pass_ import EVERYTHING, PassScope
 from objstore.daemon.runner import Runner, Schedule
 from objstore.daemon.settings import DaemonSettings, kind_of
 from objstore.daemon.worker_share import WorkerShare, devices_of
-from objstore.http.client.peer_identity import calling_as
+from objstore.http.client.peer_identity import calling_as, current_identity
 from objstore.middleware.monitoring.statsd import sender_of
 from objstore.node.assembly import internal_pipeline, user_pipeline
 from objstore.node.serve import open_log, priority_of
@@ -213,6 +213,8 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
     try:
         cluster: Cluster = load_cluster(Path(section.swift_dir))
         with storage_identity(replace(plan.server, settings=section), cluster):
+            identity = current_identity()
+            as_daemon = calling_as(identity)  # A pass may build a pipeline after its factory has returned.
             devices = GuardedDevices(section.devices, section.mount_check)
             DRIVES.report_to(plan.settings.recon_directory, devices.root)
             the_pass = factory(
@@ -224,8 +226,8 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
                     (section.bind_ip, section.bind_port or ROLE_PORTS[plan.server.role]),
                     clock,
                     plan.server.ini.own_pairs_only,
-                    partial(internal_pipeline, plan.server.ini, Path(section.swift_dir)),
-                    partial(user_pipeline, Path(section.swift_dir)),
+                    partial(as_daemon(internal_pipeline), plan.server.ini, Path(section.swift_dir)),
+                    partial(as_daemon(user_pipeline), Path(section.swift_dir)),
                 )
             )
     except ConfigError as error:
@@ -235,7 +237,15 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
     statsd = sender_of(section)
     schedule = _schedule(plan.settings, share.count if share else 1)
     schedule = replace(schedule, moves_data=plan.name.endswith(("-replicator", "-reconstructor")))
-    return Runner(the_pass, schedule, clock, statsd=statsd, share=share, drives_root=devices.root)
+    return Runner(
+        the_pass,
+        schedule,
+        clock,
+        statsd=statsd,
+        share=share,
+        drives_root=devices.root,
+        refusal_count=lambda: identity.refusals.count,
+    )
 
 
 def _schedule(settings: DaemonSettings, workers: int) -> Schedule:

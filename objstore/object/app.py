@@ -12,6 +12,7 @@ from objstore.config.settings import reads
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import PACKED_BYTES_MAX, policy_directory
 from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.drive_probe import DriveProbeHandler
 from objstore.object.check import object_check_handler
@@ -96,7 +97,10 @@ def build(
     """
     clock = clock or SystemClock()
     delivery = delivery or RowDelivery(
-        HttpPeers(settings.conn_timeout), clock, settings.container_update_timeout, UnresponsiveServers()
+        HttpPeers(current_identity(), settings.conn_timeout),
+        clock,
+        settings.container_update_timeout,
+        UnresponsiveServers.of(current_identity()),
     )
     devices = GuardedDevices(settings.devices, settings.mount_check)
     threads = DeviceThreads(settings.threads_per_disk, devices.root)
@@ -170,18 +174,24 @@ def build(
 def _spread(context: ObjectContext, aborted: AbortedWrites) -> RepairPushHandler:
     settings = context.settings
     sender = _sender(settings, settings.container_update_timeout)
-    client = NodeClient("object-server", Timeouts(settings.conn_timeout, sender.timeout_s))
+    client = NodeClient(
+        "object-server", Timeouts(settings.conn_timeout, sender.timeout_s), ConnectionPool(current_identity())
+    )
     calls = FragmentCalls(client, sender.caller, sender.timeout_s)
     return RepairPushHandler(context, sender, aborted, FragmentSpread(context, sender, calls, aborted))
 
 
 def _sender(settings: ObjectServerSettings, timeout_s: float) -> SsyncSender:
     """Returns an ssync client. Its timeout must be short, because the caller of this server is waiting for it."""
-    return SsyncSender(BackendCaller(ConnectionPool(), settings.conn_timeout, timeout_s), timeout_s, timeout_s)
+    return SsyncSender(
+        BackendCaller(ConnectionPool(current_identity()), settings.conn_timeout, timeout_s), timeout_s, timeout_s
+    )
 
 
 def _calls(context: ObjectContext) -> ReplicateCalls:
-    client = NodeClient("object-server", Timeouts(context.settings.conn_timeout, TIME_BUDGET_S))
+    client = NodeClient(
+        "object-server", Timeouts(context.settings.conn_timeout, TIME_BUDGET_S), ConnectionPool(current_identity())
+    )
     return ReplicateCalls(client, context.placement.part_power)
 
 

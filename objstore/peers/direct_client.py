@@ -16,6 +16,8 @@ from objstore.core.existence import Existence
 from objstore.core.hashing import HashSecrets
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.status import HTTPStatus
 from objstore.peers.clocks import agreed_time
 from objstore.peers.deletion_proof import account_existence, query_replicas
@@ -57,10 +59,13 @@ class NamePage:
 class DirectClient:
     """The direct client. One instance per process can serve many green threads."""
 
-    def __init__(self, *, conn_timeout_s: float, node_timeout_s: float, monotonic: Callable[[], float]) -> None:
+    def __init__(
+        self, identity: ClusterIdentity, *, conn_timeout_s: float, node_timeout_s: float, monotonic: Callable[[], float]
+    ) -> None:
         self._client = NodeClient(
             "direct-client",
             Timeouts(conn_timeout_s, node_timeout_s),
+            ConnectionPool(identity),
             headers=[("Accept-Encoding", "identity"), *OF_A_DAEMON],
             unresponsive=RecentTimeouts(monotonic),
         )

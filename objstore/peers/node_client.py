@@ -74,6 +74,7 @@ class NodeClient:
     """The client of a daemon. One instance per process can serve many green threads.
 
     agent: The caller's name, for the servers' logs.
+    pool: It has the identity with which the client proves the cluster key.
     headers: Headers for every request.
     unresponsive: The servers to skip; with None, every server is always tried.
     use_replication: Whether to use the replication network. A proxy may be unable to reach it.
@@ -83,17 +84,17 @@ class NodeClient:
         self,
         agent: str,
         timeouts: Timeouts,
+        pool: ConnectionPool,
         *,
         headers: Headers = (),
         unresponsive: Unresponsive | None = None,
-        pool: ConnectionPool | None = None,
         use_replication: bool = True,
     ) -> None:
         self._use_replication = use_replication
         self._always = (*headers, ("User-Agent", f"{agent} {os.getpid()}"))
         self._timeouts = timeouts
         self._unresponsive = unresponsive
-        self._pool = pool or ConnectionPool()
+        self._pool = pool
         self._caller = BackendCaller(self._pool, timeouts.connect_s, timeouts.answer_s)
 
     def write_channel(self, node: ReplicaLocation) -> WriteChannel | None:

@@ -17,6 +17,8 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.container_rows import UPDATE_NOT_UNDERSTOOD
@@ -38,9 +40,13 @@ class Removal:
     timestamp: Timestamp
 
 
-def direct_client(agent: str = "direct-client", unresponsive: Unresponsive | None = None) -> NodeClient:
+def direct_client(
+    identity: ClusterIdentity, agent: str = "direct-client", unresponsive: Unresponsive | None = None
+) -> NodeClient:
     """Returns a client with timeouts for a daemon that sends few requests. Busier daemons pass `unresponsive`."""
-    return NodeClient(agent, Timeouts(1.0, 10.0), headers=OF_A_DAEMON, unresponsive=unresponsive)
+    return NodeClient(
+        agent, Timeouts(1.0, 10.0), ConnectionPool(identity), headers=OF_A_DAEMON, unresponsive=unresponsive
+    )
 
 
 class QueueRows:

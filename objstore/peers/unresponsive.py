@@ -18,8 +18,10 @@ from __future__ import annotations
 import logging
 import math
 from collections.abc import Callable, Hashable
+from functools import partial
 
 from objstore.http.client.api import ConnectionPool, ConnectTimedOut, PeerError, PeerTimedOut, request
+from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.runtime import green
 from objstore.runtime.concurrency.running_time import running_s
 
@@ -38,7 +40,7 @@ _REPLY_BYTES = 65536
 _log = logging.getLogger("objstore.peers")
 
 
-def options(address: Address) -> bool:
+def options(identity: ClusterIdentity, address: Address) -> bool:
     """Probes with OPTIONS /, which every storage server supports.
 
     A refused or broken connection counts as a response, because it costs no time.
@@ -48,7 +50,7 @@ def options(address: Address) -> bool:
     headers = [("Host", f"{named}:{port}"), ("Connection", "close"), ("Content-Length", "0")]
     try:
         request(
-            ConnectionPool(), host, port, "OPTIONS", "/", headers,
+            ConnectionPool(identity), host, port, "OPTIONS", "/", headers,
             connect_timeout_s=PROBE_TIMEOUT_S, timeout_s=PROBE_TIMEOUT_S, max_body_bytes=_REPLY_BYTES,
         )  # fmt: skip
     except ConnectTimedOut, PeerTimedOut:
@@ -61,13 +63,17 @@ def options(address: Address) -> bool:
 class UnresponsiveServers:
     """The unresponsive servers of a process. Each probe thread ends when its server responds, or after lapse_s."""
 
-    def __init__(self, answers: ProbeFunction = options, lapse_s: float = LAPSE_S) -> None:
+    def __init__(self, answers: ProbeFunction, lapse_s: float = LAPSE_S) -> None:
         self._probe = answers
         self._lapse_s = lapse_s
         self._groups: dict[Address, Hashable] = {}
         self._cleared: dict[Hashable, set[Address]] = {}
         self._slow_until_s: dict[Address, float] = {}
         self._frozen: set[Address] = set()
+
+    @classmethod
+    def of(cls, identity: ClusterIdentity) -> UnresponsiveServers:
+        return cls(partial(options, identity))
 
     def note_timeout(self, address: Address, group: Hashable = None) -> bool:
         """Records a timeout. Returns True for the first one since the server last responded.

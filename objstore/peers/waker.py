@@ -12,6 +12,8 @@ from dataclasses import replace
 
 from objstore.config.cluster import Cluster
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.ring.model import ReplicaLocation, Ring
@@ -57,7 +59,7 @@ class DriveWaker:
         names = "account", "container", *(policy.ring_name for policy in cluster.policies)
         files = [ReloadingRing(cluster.swift_dir / f"{name}.ring.gz") for name in names]
         files *= cluster.stored_format >= CHECKSUMS_FORMAT
-        client = NodeClient(agent, _TIMEOUTS, use_replication=False)
+        client = NodeClient(agent, _TIMEOUTS, ConnectionPool(current_identity()), use_replication=False)
         return cls(lambda: filter(None, (each.find() for each in files)), client)
 
     def servers(self) -> list[ReplicaLocation]:

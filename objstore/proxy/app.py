@@ -31,6 +31,7 @@ from objstore.core.errors import (
 from objstore.core.http.headers import title
 from objstore.core.names import ClientPath
 from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
 from objstore.http.wsgi.environ import (
     BUCKET_NAMES,
@@ -373,7 +374,7 @@ def make_services(
     for ring in (rings.account, rings.container, *rings.objects.values()):
         ring.current  # noqa: B018  (load it now, so that an unusable ring stops the server from starting)
     finder = LocalObjects.beside(directory, cluster.secrets, cluster.policies) if settings.read_local_drives else None
-    pool = ConnectionPool()
+    pool = ConnectionPool(current_identity())
     shutdown.register(pool.close)  # This sends the last confirmations, for which object servers hold rows.
     return Services(
         cluster, settings, policy_settings, rings, pool, SystemClock(), generations.create(), logger, finder

@@ -24,6 +24,7 @@ from objstore.core.errors import Damaged, UnknownPolicy
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import SHARDS_PREFIX, quoted
 from objstore.core.policy import ErasureScheme, Policy
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.met_damage import met_damage
 from objstore.peers.exchange import BackendCaller, BackendRequest, LocalReader, Pool
@@ -124,6 +125,7 @@ class Services:
         finder: The reader of this node's drives, if local reads are possible.
         """
         self.cluster = cluster
+        self.identity = current_identity()
         self.settings = settings
         self.policy_settings = policy_settings
         self.rings = rings
@@ -144,7 +146,10 @@ class Services:
         self.caller = BackendCaller(pool, settings.conn_timeout, settings.lend_timeout, finder)
         self.timings = Timings(clock, settings.timing_expiry)
         self.errors = ErrorLimiter(
-            settings.error_suppression_limit, settings.error_suppression_interval, clock, UnresponsiveServers()
+            settings.error_suppression_limit,
+            settings.error_suppression_interval,
+            clock,
+            UnresponsiveServers.of(self.identity),
         )
         self.faults = FaultLog(self.errors, logger)
         self.damaged_archives = DamagedArchives(self.caller, settings.node_timeout)

@@ -31,6 +31,8 @@ from typing import Any, NamedTuple
 from objstore.daemon import recon
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import DEFERRED, PassReport
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts
@@ -196,7 +198,7 @@ def horizon_tracker(context: DaemonContext[Any], kind: str, reclaim_age_s: float
     return HorizonTracker(
         ReclaimHorizon(context.settings.recon_directory, kind, context.clock),
         reclaim_age_s,
-        NodeClient(context.name, Timeouts(connect_s, _RESPONSE_TIMEOUT_S)),
+        NodeClient(context.name, Timeouts(connect_s, _RESPONSE_TIMEOUT_S), ConnectionPool(current_identity())),
         local_addresses(context.address[0]),
         context.address[1],
         context.clock,

@@ -35,6 +35,7 @@ from tests.support.backends import POLICIES, SECRETS
 from tests.support.clock import SimClock
 from tests.support.databases import container_databases, make_container, row
 from tests.support.objects import ts
+from tests.support.open_traffic import OPEN
 from tests.support.passes import make_runner
 from tests.support.raw_peers import raw_peer
 from tests.support.rings import ring_of
@@ -64,7 +65,7 @@ WIRE = {
 
 
 def client():
-    return NodeClient("tester", PATIENT)
+    return NodeClient("tester", PATIENT, ConnectionPool(OPEN))
 
 
 @pytest.fixture
@@ -92,7 +93,7 @@ def expire(node, *, ring=None, rows=None, names=("o",)):
 
 
 def database_peers():
-    return DatabasePeers(ConnectionPool(), conn_timeout_s=20, node_timeout_s=20)
+    return DatabasePeers(ConnectionPool(OPEN), conn_timeout_s=20, node_timeout_s=20)
 
 
 QUESTIONS = {
@@ -129,13 +130,13 @@ QUESTIONS = {
         lambda said: said is None,
     ),
     "reaper: a listing": (
-        lambda node: DirectClient(conn_timeout_s=20, node_timeout_s=20, monotonic=SimClock().monotonic).page(
+        lambda node: DirectClient(OPEN, conn_timeout_s=20, node_timeout_s=20, monotonic=SimClock().monotonic).page(
             node, 7, "a", "c", ""
         ),
         lambda said: said == NO_RESPONSE,
     ),
     "reaper: a deletion": (
-        lambda node: DirectClient(conn_timeout_s=20, node_timeout_s=20, monotonic=SimClock().monotonic).delete(
+        lambda node: DirectClient(OPEN, conn_timeout_s=20, node_timeout_s=20, monotonic=SimClock().monotonic).delete(
             node, 7, "/a/c/o", []
         ),
         lambda said: said == NO_RESPONSE,

@@ -17,7 +17,7 @@ from objstore.runtime.disk.sql_header import PageFormat
 from tests.promises import answers, features
 from tests.promises.test_stored_format import HINT, cluster_of, quarantined, restart_with
 from tests.promises.test_upgrade import all_agree, installed
-from tests.support.cluster import PATIENCE_S, TODAY, objstore, until
+from tests.support.cluster import PATIENCE_S, TODAY, Cluster, objstore, until
 from tests.support.machines import Machines
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
@@ -47,10 +47,10 @@ def traces_of_format_6(cluster):
     return [*page_formats(cluster) & {PageFormat.CHECKSUMS}, *folders]
 
 
-def audit(cluster, programs=Path(sys.executable).parent):
+def audit(cluster, programs=Path(sys.executable).parent, node="n1"):
     """Runs one pass of both auditors of databases."""
     for kind in ("account", "container"):
-        words = programs / f"objstore-{kind}-auditor", cluster.directory.server_conf("n1", kind), "--once"
+        words = programs / f"objstore-{kind}-auditor", cluster.directory.server_conf(node, kind), "--once"
         result = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_S)
         assert result.returncode == 0, result.stderr
 
@@ -103,6 +103,22 @@ def test_the_format_can_be_raised_lowered_for_a_rollback_and_raised_again(earlie
         audit(cluster)
         assert page_formats(cluster) == {PageFormat.CHECKSUMS} and not quarantined(cluster)
         assert cluster.request("GET", "/new")[2] == b"later\npending\n"
+        cluster.assert_no_traceback()
+
+
+def test_replicas_get_their_checksums_after_an_upgrade(earlier, tmp_path):
+    """Unlike a single replica, each needs the confirmation of its peers, which require the cluster key."""
+    with Cluster(tmp_path / "c", nodes=3, program=earlier) as cluster:
+        assert cluster.request("PUT", "/c")[0] == cluster.request("PUT", "/c/o", b"1")[0] == 201
+        restart_with(cluster, TODAY)
+        assert set_format(cluster, 6)[0] == 0 and page_formats(cluster) >= {PageFormat.PLAIN}
+
+        def have_checksums():
+            for node in ("n1", "n2", "n3"):
+                audit(cluster, node=node)
+            return page_formats(cluster) == {PageFormat.CHECKSUMS}
+
+        until(have_checksums, "every database has checksums")
         cluster.assert_no_traceback()
 
 

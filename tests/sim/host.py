@@ -318,6 +318,13 @@ def install() -> None:
     _install_looks()
     _install_journals()
     _install_load()
+    _install_identity()
+
+
+def _install_identity() -> None:
+    from tests.support import open_traffic
+
+    open_traffic.use_in_all_threads()
 
 
 def _install_load() -> None:

@@ -15,12 +15,14 @@ from objstore.container.passes.lifecycle.discovery import BucketDiscovery
 from objstore.container.passes.lifecycle.removal import LifecycleRemover
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
 from objstore.daemon.pass_ import EVERYTHING
+from objstore.http.client.api import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.object_filters import FilteredClient
+from tests.support.open_traffic import OPEN
 from tests.support.s3_site import S3Site
 
 DAY_S = 86400.0
@@ -85,7 +87,7 @@ class LifecycleWorld:
         """Replaces the daemons with new ones, which remember no scan."""
         nodes, clock = self.nodes, SystemClock()
         self.ring = ring = load(nodes.directory / "container.ring.gz")
-        peers = NodeClient("lifecycle", Timeouts(20, 20))
+        peers = NodeClient("lifecycle", Timeouts(20, 20), ConnectionPool(OPEN))
         bare = nodes.proxy().app
         self.remover = LifecycleRemover(
             InternalClient(self.pipeline.app, "lifecycle"),

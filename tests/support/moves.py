@@ -21,6 +21,7 @@ from objstore.core.names import wsgi_of
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.db.container.broker import KIND
 from objstore.db.database import Databases
+from objstore.http.client.api import ConnectionPool
 from objstore.http.wsgi.environ import RESELLER
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.moves import MOVES
@@ -28,6 +29,7 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from tests.support.open_traffic import OPEN
 from tests.support.s3_site import S3Site
 
 ACCOUNT = "AUTH_a"
@@ -51,7 +53,7 @@ class MoveWorld:
         self.environ = self.client.services()
         self.service = self.environ[MOVES]
         self.databases = Databases(KIND, logging.getLogger("test"))
-        self.peers = NodeClient("mover", Timeouts(20, 20))
+        self.peers = NodeClient("mover", Timeouts(20, 20), ConnectionPool(OPEN))
         self.restart()
 
     def close(self):

@@ -10,6 +10,7 @@ from objstore.http.client.api import ConnectionPool
 from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
 from objstore.ring.model import ReplicaLocation
 from tests.support.http import running_server
+from tests.support.open_traffic import OPEN
 from tests.support.rings import make_device
 
 
@@ -72,7 +73,7 @@ def replica_server(*answers, device="sdb3", partition=7, hash_hex="0" * 32, head
     server = ReplicaServer(answers, headers)
     with running_server(server) as running:
         node = ReplicaLocation(make_device(1, port=running.port, replication_port=running.port, device=device), index=0)
-        pool = ConnectionPool()
+        pool = ConnectionPool(OPEN)
         yield (
             server,
             DatabaseLocation(node, partition, hash_hex),

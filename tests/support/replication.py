@@ -36,6 +36,7 @@ from objstore.runtime.disk.green_fs import GreenFs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.engine import DiskEngine
+from tests.support.open_traffic import OPEN
 
 RECENT = float(int(time.time()) - 3600)
 """One hour ago. The servers use the real clock, so this must be much more recent than the reclaim age."""
@@ -56,8 +57,10 @@ def assemble(devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rul
         cluster.policies, EngineContext(devices, cluster.secrets, clock, GreenFs(), part_power=rings.part_power)
     )
     threads = DeviceThreads(2)
-    caller = BackendCaller(ConnectionPool(), 10.0, timeout_s)
-    calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(10.0, timeout_s)), rings.part_power)
+    caller = BackendCaller(ConnectionPool(OPEN), 10.0, timeout_s)
+    calls = ReplicateCalls(
+        NodeClient("object-replicator", Timeouts(10.0, timeout_s), ConnectionPool(OPEN)), rings.part_power
+    )
     return ObjectReplicator(
         engines=engines,
         devices=devices,

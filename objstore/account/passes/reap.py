@@ -41,6 +41,7 @@ from objstore.daemon.rest import EVERY_JOB
 from objstore.db.account.reaper_queries import DeletedAccount, containers_of, deleted_account
 from objstore.db.location import Location
 from objstore.db.scanner import DatabaseScanner
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.direct_client import DirectClient, NamePage
 from objstore.peers.shard_lookup import ShardsUnknown
@@ -420,7 +421,10 @@ def factory(surroundings: DaemonContext[AccountReaperSettings]) -> AccountReaper
         cluster.secrets,
         cluster.policies,
         DirectClient(
-            conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout, monotonic=clock.monotonic
+            current_identity(),
+            conn_timeout_s=settings.conn_timeout,
+            node_timeout_s=settings.node_timeout,
+            monotonic=clock.monotonic,
         ),
         clock,
         settings.delay_reaping,

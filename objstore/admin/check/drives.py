@@ -14,6 +14,8 @@ from typing import Any, NamedTuple, TypeVar
 from objstore.config.cluster import Cluster
 from objstore.core.part_power import partition_at
 from objstore.core.policy import policy_directory
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts
@@ -61,7 +63,9 @@ class ClusterDrives:
         self.cluster = cluster
         self.silent = silent
         timeouts = Timeouts(_CONNECT_S, RESPONSE_S)
-        self.client = NodeClient("objstore-check", timeouts, headers=OF_A_DAEMON, use_replication=False)
+        self.client = NodeClient(
+            "objstore-check", timeouts, ConnectionPool(current_identity()), headers=OF_A_DAEMON, use_replication=False
+        )
         names = (ACCOUNT_RING, CONTAINER_RING, *(policy.ring_name for policy in cluster.policies))
         self._rings = {name: ReloadingRing(cluster.swift_dir / f"{name}.ring.gz") for name in names}
         self._devices: dict[RingDrive, Device] = {}

@@ -22,7 +22,6 @@ from objstore.cli.tool import tool_main, tool_parser
 from objstore.cli.tools.replica_probe import ReplicaProbe, tool_client, where
 from objstore.client.errors import ClientError
 from objstore.cluster.local.identity import identity_of
-from objstore.http.client.peer_identity import calling_as
 from objstore.ring.model import Ring
 from objstore.runtime import green
 
@@ -137,8 +136,7 @@ def measure_dispersion(
 ) -> DispersionReport:
     """Queries every primary of every sample."""
     result = DispersionReport(kind, ring)
-    with calling_as(identity_of(setup.cluster)):
-        client = tool_client("dispersion-report", RESPONSE_TIMEOUT_S)
+    client = tool_client(identity_of(setup.cluster), "dispersion-report", RESPONSE_TIMEOUT_S)
     survey = ReplicaProbe(setup.cluster, client, retries=setup.settings.retries)
     work: deque[tuple[int, tuple[str, ...]]] = deque()
     for names in samples:

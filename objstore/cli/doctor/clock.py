@@ -66,7 +66,7 @@ def check_clock_skew(
         others = [host for host in hosts(sorted(rings)) if (host.ip, host.port) not in own]
     except RingFileError:
         return
-    ask = ask or partial(query_hosts, traffic=traffic_of(servers[0].swift_dir) if others else None)
+    ask = ask or partial(query_hosts, traffic=traffic_of(servers[0].swift_dir))
     responses = {host.ip: found[_TIME] for host, found in ask(others, [_TIME], _QUERY_TIMEOUT_S).items()}
     for ip, response in responses.items():
         seconds = ahead_s(response, _JITTER_S)

@@ -15,7 +15,9 @@ from pathlib import Path
 
 from objstore.cluster.trust.live_traffic import LiveTraffic
 from objstore.config.errors import ConfigError
+from objstore.core.traffic import TrafficPolicy
 from objstore.http.client.api import ConnectionPool, PeerError, request
+from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
@@ -75,25 +77,30 @@ def hosts(rings: Iterable[Path], region: int | None = None, zone: int | None = N
     )
 
 
-def traffic_of(swift_dir: Path) -> LiveTraffic | None:
-    """Returns the traffic policy of a directory, or None if its files cannot be read, as by an unprivileged user.
+class _WithoutKey(LiveTraffic):
+    def current(self) -> TrafficPolicy:
+        return TrafficPolicy()
+
+
+def traffic_of(swift_dir: Path) -> LiveTraffic:
+    """Returns the traffic policy of a directory. It has no key if the files cannot be read, as by an unprivileged user.
 
     A server that requires the cluster key then says so in its refusal.
     """
     try:
         return LiveTraffic(swift_dir).open()
     except ConfigError:
-        return None
+        return _WithoutKey(swift_dir)
 
 
 def query_hosts(
-    asked: Sequence[ReconHost], questions: Sequence[ReconQuery], timeout_s: float, traffic: LiveTraffic | None = None
+    asked: Sequence[ReconHost], questions: Sequence[ReconQuery], timeout_s: float, traffic: LiveTraffic
 ) -> ReconResponses:
     """Sends every query to every host.
 
     timeout_s applies to each query, and a host that exceeds it gets no further ones.
     """
-    pool = ConnectionPool(idle_per_address=1, traffic=traffic)
+    pool = ConnectionPool(ClusterIdentity("", Path(), traffic), idle_per_address=1)
     left = deque(asked)
     found: dict[ReconHost, dict[ReconQuery, ReconResponse]] = {}
 

@@ -27,7 +27,6 @@ from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.policy import policy_directory
 from objstore.http.client.api import ConnectionPool, PeerError
-from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.audit.archive import ArchiveChecker
 from objstore.peers.shard_lookup import ShardLookup, ShardsUnknown
@@ -68,8 +67,8 @@ class AccountAudit:
     survey: ReplicaProbe
     concurrency: int
     downloads: bool
+    pool: ConnectionPool
     checked: Counter[str] = field(default_factory=Counter)
-    _pool: ConnectionPool = field(default_factory=ConnectionPool)
 
     def audit(self, names: _Names) -> None:
         """Audits an account, container or object and everything in it. Raises RingFileError."""
@@ -157,7 +156,7 @@ class AccountAudit:
         headers += [(title(REPLICATION), "true"), ("User-Agent", "account-audit"), ("Content-Length", "0")]
         digest, archive = hashlib.md5(usedforsecurity=False), None
         try:
-            connection = self._pool.connect_new(ip, port, RESPONSE_TIMEOUT_S)
+            connection = self.pool.connect_new(ip, port, RESPONSE_TIMEOUT_S)
             try:
                 connection.send_request("GET", target, headers, b"", timeout_s=RESPONSE_TIMEOUT_S)
                 head = connection.read_head(RESPONSE_TIMEOUT_S)
@@ -230,9 +229,9 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not paths:
         raise CommandError("specify an account, or pass names on standard input; see --help", code=USAGE)
     cluster = load_cluster(arguments.ring_dir)
-    with calling_as(identity_of(cluster)):
-        survey = ReplicaProbe(cluster, tool_client("account-audit", RESPONSE_TIMEOUT_S))
-        audit = AccountAudit(survey, arguments.concurrency, arguments.download)
+    identity = identity_of(cluster)
+    survey = ReplicaProbe(cluster, tool_client(identity, "account-audit", RESPONSE_TIMEOUT_S))
+    audit = AccountAudit(survey, arguments.concurrency, arguments.download, ConnectionPool(identity))
     try:
         for names in paths:
             audit.audit(names)

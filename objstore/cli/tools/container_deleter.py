@@ -23,7 +23,7 @@ from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.inifile import IniFile
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.peer_identity import calling_as
+from objstore.http.client.peer_identity import calling_as, current_identity
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import PAGES_AT_MOST, InternalClient, ListingFailed
 from objstore.node.assembly import internal_pipeline
@@ -78,7 +78,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     green.patch_sockets()
     with calling_as(identity_of(cluster)):
         app = internal_pipeline(IniFile(arguments.swift_dir, {}), arguments.swift_dir, arguments.config)
-        rows = QueueRows(direct_client(), lambda: ring, cluster.secrets)
+        rows = QueueRows(direct_client(current_identity()), lambda: ring, cluster.secrets)
     client = InternalClient(app, "objstore container-deleter")
     queue = _Queue(arguments, cluster, rows)
     path = f"/v1/{arguments.account}/{arguments.container}"

@@ -19,7 +19,6 @@ from objstore.consistency.quorum import majority
 from objstore.container.passes.reconcile.plan import DELETE_TYPE, PUT_TYPE, entry_name, queue_container
 from objstore.core.timestamp import Timestamp
 from objstore.db.container.misplaced import QUEUE_ACCOUNT, QUEUE_POLICY
-from objstore.http.client.peer_identity import calling_as
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.node_client import Reply
 from objstore.peers.queue_rows import QueueRows, direct_client
@@ -72,8 +71,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     at: Timestamp = arguments.timestamp
     queue = queue_container(at)
     name = entry_name(arguments.policy_index, *arguments.path)
-    with calling_as(identity_of(cluster)):
-        rows = QueueRows(direct_client(), lambda: ring, cluster.secrets)
+    rows = QueueRows(direct_client(identity_of(cluster)), lambda: ring, cluster.secrets)
     queued_at = SystemClock().now() if arguments.force else at
     content_type = DELETE_TYPE if arguments.op == "DELETE" else PUT_TYPE
     replies = rows.add(

@@ -17,6 +17,8 @@ from objstore.core.http.headers import title
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
 from objstore.core.policy import policy_directory
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
@@ -212,9 +214,11 @@ class _Listing:
         self._survey.note(self._names, self._node, f"the listing failed after {self._marker!r}: {why}")
 
 
-def tool_client(agent: str, answer_timeout_s: float) -> NodeClient:
+def tool_client(identity: ClusterIdentity, agent: str, answer_timeout_s: float) -> NodeClient:
     """Returns the client with which tools query storage servers directly. A process needs only one."""
-    return NodeClient(agent, Timeouts(CONNECT_TIMEOUT_S, answer_timeout_s), headers=OF_A_DAEMON)
+    return NodeClient(
+        agent, Timeouts(CONNECT_TIMEOUT_S, answer_timeout_s), ConnectionPool(identity), headers=OF_A_DAEMON
+    )
 
 
 def _to_response(node: ReplicaLocation, reply: Reply | NodeFailure) -> ReplicaProbeResponse:

@@ -19,7 +19,7 @@ from objstore.client.errors import ChannelError
 from objstore.client.exchange import BoundedResponse, exchange_once, read_response
 from objstore.cluster.fan_out import call_each
 from objstore.cluster.health.availability import DriveAccess, DrivePlace, ProbeResult
-from objstore.core.traffic import TrafficMode, TrafficPolicy
+from objstore.core.traffic import TrafficMode
 from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.transport.traffic import TrafficSource
@@ -82,12 +82,12 @@ def _probe(identity: ClusterIdentity, timeout_s: float, place: DrivePlace) -> Pr
     return _result_of(response)
 
 
-def _greet(plain: socket.socket, address: Address, traffic: TrafficSource | None, deadline_s: float) -> socket.socket:
+def _greet(plain: socket.socket, address: Address, traffic: TrafficSource, deadline_s: float) -> socket.socket:
     """Sends OPTIONS, and proves the cluster key if the traffic mode uses it. Raises ChannelError or OSError.
 
     This is the blocking form of http/client/handshake.py, which needs an event loop.
     """
-    policy, peer = TrafficPolicy() if traffic is None else traffic.recent(), format_address(address)
+    policy, peer = traffic.recent(), format_address(address)
     hello = Hello(peer, policy.encrypts, os.urandom(NONCE_BYTES))
     line = "" if policy.mode is TrafficMode.OPEN else "{}: {}\r\n".format(*hello.header(policy.keys))
     plain.sendall(f"OPTIONS / HTTP/1.1\r\nHost: {peer}\r\nContent-Length: 0\r\n{line}\r\n".encode())
@@ -95,7 +95,7 @@ def _greet(plain: socket.socket, address: Address, traffic: TrafficSource | None
     if CHALLENGE not in headers and REFUSED not in headers and not policy.requires_proof(address[0]):
         return plain
     agreement = accept_challenge(headers.get(CHALLENGE, ""), hello, policy.keys)
-    if agreement is None or traffic is None:
+    if agreement is None:
         raise ChannelError(headers.get(REFUSED, "the server does not prove the cluster key"))
     plain.sendall(agreement.caller_proof())
     return traffic.tls_context(agreement.key, is_server=False).wrap_socket(plain) if agreement.uses_tls else plain

@@ -28,6 +28,8 @@ from objstore.db.location import Location
 from objstore.db.merge import ObjectRow
 from objstore.db.replication.outbound import LocalState
 from objstore.db.sync_points import max_row
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.databases.factory import make_replicator
@@ -131,7 +133,12 @@ class ContainerReplicationHooks:
 def factory(surroundings: DaemonContext[ContainerReplicatorSettings]) -> DatabaseReplicator:
     secrets, clock = surroundings.cluster.secrets, surroundings.clock
     timeouts = Timeouts(surroundings.settings.conn_timeout, surroundings.settings.node_timeout)
-    calls = NodeClient("container-replicator", timeouts, unresponsive=UnresponsiveServers())
+    calls = NodeClient(
+        "container-replicator",
+        timeouts,
+        ConnectionPool(current_identity()),
+        unresponsive=UnresponsiveServers.of(current_identity()),
+    )
     return make_replicator(
         surroundings,
         KIND,

@@ -43,7 +43,6 @@ from objstore.http.transport.tls import TlsStream
 from objstore.runtime import green
 from objstore.runtime.concurrency.watch import Watch, wait_any_readable
 from objstore.runtime.green import TimedOut, monotonic
-from objstore.wire.identity import REFUSED
 
 _RECEIVE_BYTES = 65536
 _FINAL = HTTPStatus.OK
@@ -333,8 +332,7 @@ class PeerConnection:
     def _begin(self, data: bytes, rest: bytes) -> ResponseHead:
         head = parse_response(data, self._method)
         if self._identity is not None:
-            if REFUSED in head.headers:
-                raise self._identity.refusal(head.headers[REFUSED])
+            self._identity.check_response(head.status, head.headers)
             if not self._is_identified:
                 self._is_identified = self._identity.check_after_response()
         if head.status < _FINAL:

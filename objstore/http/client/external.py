@@ -212,7 +212,7 @@ class ServiceClient:
             self._secure.close()
 
     def _pool(self, context: ssl.SSLContext | None) -> ConnectionPool:
-        return ConnectionPool(_IDLE_PER_ADDRESS, _IDLE_S, Route(context, self._proxy).dial)
+        return ConnectionPool(Route(context, self._proxy).dial, _IDLE_PER_ADDRESS, _IDLE_S)
 
     def _pool_for(self, url: ServiceUrl) -> ConnectionPool:
         if url.scheme == "http":

@@ -7,13 +7,12 @@ request therefore overlap, and a frozen server fails at the caller's own deadlin
 
 from __future__ import annotations
 
-import logging
-import math
 import os
 from collections.abc import Mapping
 
 from objstore.core.traffic import TrafficMode, TrafficPolicy
 from objstore.http.client.errors import AuthenticationFailed
+from objstore.http.client.refusals import PeerRefusals
 from objstore.http.protocol.head import HeadError, HeadLimits, HeadScanner, ResponseHead, head_bytes, parse_response
 from objstore.http.status import HTTPStatus
 from objstore.http.transport.stream import PeerStream, PlainStream
@@ -25,7 +24,6 @@ from objstore.wire.consistency.times import CONSISTENCY
 from objstore.wire.handshake import CHALLENGE, NONCE_BYTES, Hello, accept_challenge
 from objstore.wire.identity import REFUSED
 
-LOG_EVERY_S = 60.0
 _HELD_BYTES_MAX = 1 << 17
 """The most bytes of a request that are held back. The sender of a larger one waits for the handshake."""
 _RESPONSE = HeadLimits(first_line_bytes=256, line_bytes=2048, header_count=32, total_bytes=4096)
@@ -33,16 +31,15 @@ _UNSUPPORTED = (
     "the server does not prove the cluster key; if it runs Swift or an earlier release, exempt it with: "
     "objstore traffic --cluster DIR --exempt ADDRESS"
 )
-_log = logging.getLogger("objstore.peers")
 
 
 class PeerAuthenticator:
     """Starts the handshakes of one connection pool."""
 
-    def __init__(self, source: TrafficSource) -> None:
+    def __init__(self, source: TrafficSource, refusals: PeerRefusals) -> None:
         self.source = source
+        self.refusals = refusals
         self._swift: set[Address] = set()
-        self._logged_s: dict[Address, float] = {}
 
     def note_options(self, address: Address, headers: Mapping[str, str]) -> None:
         """Learns from a response to `OPTIONS /` whether the server is Swift's, which needs no hello."""
@@ -57,13 +54,6 @@ class PeerAuthenticator:
         if policy.mode is TrafficMode.OPEN or (address in self._swift and not policy.requires_proof(address[0])):
             return None
         return CallerHandshake(self, policy, address, stream)
-
-    def failure(self, address: Address, reason: str) -> AuthenticationFailed:
-        """Returns the error for a failed handshake, and logs it at most once per LOG_EVERY_S and server."""
-        if monotonic() - self._logged_s.get(address, -math.inf) >= LOG_EVERY_S:
-            self._logged_s[address] = monotonic()
-            _log.error("peer=%s reason=%r: this server is not used", format_address(address), reason)
-        return AuthenticationFailed(f"{format_address(address)}: {reason}")
 
 
 class CallerHandshake:
@@ -144,4 +134,4 @@ class CallerHandshake:
         return agreement.caller_proof()
 
     def _failure(self, reason: str) -> AuthenticationFailed:
-        return self._owner.failure(self._address, reason)
+        return self._owner.refusals.note(format_address(self._address), reason)

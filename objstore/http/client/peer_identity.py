@@ -25,6 +25,7 @@ from typing import NamedTuple
 
 from objstore.core.hashing import HashSecrets
 from objstore.http.client.errors import PeerError, WrongServer
+from objstore.http.client.refusals import PeerRefusals
 from objstore.http.status import HTTPStatus
 from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime.disk import presence
@@ -62,18 +63,20 @@ Send = Callable[[str, str], ProbeResponse]
 class ClusterIdentity:
     """The cluster of this process.
 
+    cluster: Its ID, or "" for a tool that also asks the servers of other clusters.
     swift_dir: The directory of its swift.conf and rings.
-    traffic: The rules by which connections prove the cluster key, or None if they never do.
+    traffic: The rules by which connections prove the cluster key.
     node_at: Returns the id of the member that has a storage server at an address, or "".
     """
 
     cluster: str
     swift_dir: Path
-    traffic: TrafficSource | None = field(default=None, compare=False)
+    traffic: TrafficSource = field(compare=False)
     node_at: Callable[[Address], str] = field(default=lambda address: "", compare=False)
+    refusals: PeerRefusals = field(default_factory=PeerRefusals, compare=False)
 
     @classmethod
-    def of(cls, secrets: HashSecrets, swift_dir: Path, traffic: TrafficSource | None = None) -> ClusterIdentity:
+    def of(cls, secrets: HashSecrets, swift_dir: Path, traffic: TrafficSource) -> ClusterIdentity:
         return cls(cluster_id(secrets), swift_dir, traffic)
 
     def header(self, address: Address) -> tuple[str, str]:
@@ -110,18 +113,20 @@ class ClusterIdentity:
         return bool(ours and theirs) and ours.isdisjoint(theirs)
 
 
-_current: ContextVar[ClusterIdentity | None] = ContextVar("cluster identity", default=None)
-current_identity = _current.get
+_current: ContextVar[ClusterIdentity] = ContextVar("the identity of calling_as()")
 
 
-def current_traffic() -> TrafficSource | None:
-    identity = current_identity()
-    return None if identity is None else identity.traffic
+def current_identity() -> ClusterIdentity:
+    """Returns the identity for the clients that a factory builds. Raises LookupError outside calling_as().
+
+    A new thread, green or native, is outside it. Code that builds a client later must keep the identity.
+    """
+    return _current.get()
 
 
 @contextmanager
 def calling_as(identity: ClusterIdentity) -> Iterator[None]:
-    """Connection pools that are created inside the block keep this identity for their lifetime."""
+    """Passes an identity to the factories of servers, filters and daemons, whose signatures have no place for it."""
     token = _current.set(identity)
     try:
         yield
@@ -169,6 +174,13 @@ class PeerVerifier:
         is_known = self._clock() - self._probed_s < RECHECK_S or self._probe(AFTER_RESPONSE_S)
         self._raise_if_wrong()
         return is_known
+
+    def check_response(self, status: int, headers: Mapping[str, str]) -> None:
+        """Raises AuthenticationFailed or WrongServer if the server has refused the caller instead of the request."""
+        if status == HTTPStatus.UNAUTHORIZED:
+            raise self._identity.refusals.note(self._name, headers.get(REFUSED, "the server responded with 401"))
+        if REFUSED in headers:
+            raise self.refusal(headers[REFUSED])
 
     def refusal(self, reason: str) -> WrongServer:
         """Returns the error for a wrong server, and logs it at most once per LOG_EVERY_S."""

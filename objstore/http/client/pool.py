@@ -10,12 +10,11 @@ from typing import ClassVar
 from objstore.http.client.connecting import connected, connected_to_peer
 from objstore.http.client.connection import Address, PeerConnection
 from objstore.http.client.handshake import PeerAuthenticator
-from objstore.http.client.peer_identity import PeerVerifier, ProbeResponse, current_identity, current_traffic
+from objstore.http.client.peer_identity import ClusterIdentity, PeerVerifier, ProbeResponse
 from objstore.http.client.times_line import TimesCall, TimesLines
 from objstore.http.client.write_channels import WriteChannel, WriteChannels
 from objstore.http.status import HTTPStatus
 from objstore.http.transport.stream import PeerStream, PlainStream
-from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime.concurrency.instances import Instances
 from objstore.runtime.green import monotonic
 from objstore.runtime.net.listen import format_address
@@ -32,33 +31,27 @@ class ConnectionPool:
 
     _all: ClassVar[Instances[ConnectionPool]] = Instances()
 
-    def __init__(
-        self,
-        idle_per_address: int = 32,
-        idle_s: float = 45.0,
-        dial: Dial | None = None,
-        traffic: TrafficSource | None = None,
-    ) -> None:
+    def __init__(self, route: ClusterIdentity | Dial, idle_per_address: int = 32, idle_s: float = 45.0) -> None:
         """Creates an empty pool.
 
+        route: The identity with which connections to the cluster's servers prove its key. For services outside the
+        cluster, it is the function that replaces plain TCP (http/client/dial.py).
         idle_s: Shorter than the servers' keep-alive timeout, so that the pool closes first, and longer than the
         interval between two passes of a replicator.
-        dial: Replaces plain TCP, for services outside the cluster (http/client/dial.py). A pool without it takes the
-        current cluster identity (http/client/peer_identity.py).
-        traffic: The rules by which connections prove the cluster key. The default is those of that identity.
         """
-        self._dial = dial
+        self._identity: ClusterIdentity | None = None
+        self._authenticator: PeerAuthenticator | None = None
+        if isinstance(route, ClusterIdentity):
+            self._identity = route if route.cluster else None
+            self._authenticator = PeerAuthenticator(route.traffic, route.refusals)
+            route = connected_to_peer if route.cluster else connected
+        self._dial = route
         self._idle_per_address = idle_per_address
         self._idle_s = idle_s
         self._idle: dict[Address, deque[_Parked]] = {}
-        self._identity = current_identity() if dial is None else None
-        if traffic is None and dial is None:
-            traffic = current_traffic()
-        self._authenticator = None if traffic is None else PeerAuthenticator(traffic)
         self._peers: dict[Address, PeerVerifier] = {}
         self._times = TimesLines(self.connect_new)
         self._writes = WriteChannels(self.connect_new)
-        self._connected = connected if self._identity is None else connected_to_peer
         self._all.add(self)
 
     def connect(self, host: str, port: int, timeout_s: float) -> PeerConnection:
@@ -73,7 +66,7 @@ class ConnectionPool:
 
     def connect_new(self, host: str, port: int, timeout_s: float) -> PeerConnection:
         """Opens a new connection even if an idle one exists. Raises ConnectFailed."""
-        stream = (self._dial or self._connected)(host, port, timeout_s)
+        stream = self._dial(host, port, timeout_s)
         connection = PeerConnection(self, (host, port), stream, is_reused=False, peer=self._peer((host, port)))
         try:
             connection.identify()
@@ -93,7 +86,7 @@ class ConnectionPool:
 
     def _probe(self, address: Address, timeout_s: float, method: str, path: str) -> ProbeResponse:
         """Sends one request on a separate connection, so that a timeout does not spoil the caller's connection."""
-        connection = PeerConnection(self, address, self._connected(*address, timeout_s), is_reused=False)
+        connection = PeerConnection(self, address, self._dial(*address, timeout_s), is_reused=False)
         try:
             headers = [("Host", format_address(address)), ("Content-Length", "0"), self._peers[address].header]
             connection.send_request(method, path, headers, timeout_s=timeout_s)

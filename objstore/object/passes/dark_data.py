@@ -32,6 +32,7 @@ from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.orphans import OrphanTimes
 from objstore.db.container.broker import SHARDED, UNSHARDED
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.watchers import DELETE, KEEP, QUARANTINE, SeenObject, WatcherContext
 from objstore.peers.failure import NodeFailure, name_of
@@ -88,7 +89,7 @@ class DarkData:
         if problems:
             raise ValueError("; ".join(f"{item.key} = {item.value!r}: expected {item.expected}" for item in problems))
         self._context = context
-        self._calls = calls or direct_client("object-auditor")
+        self._calls = calls or direct_client(current_identity(), "object-auditor")
         self._ring = ring or _container_ring(context)
         self._counts: Counter[str] = Counter()
         self._orphans = OrphanTimes(self._settings.grace_age)

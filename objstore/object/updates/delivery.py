@@ -20,6 +20,7 @@ from typing import NamedTuple, Protocol
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.http.client.api import ConnectionPool, ConnectTimedOut, PeerError, PeerTimedOut, request
+from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.status import HTTPStatus, is_success
 from objstore.object.updates.expected_rows import ExpectedRows, RowAnnouncement
 from objstore.object.updates.wait_queue import WaitQueue, WaitTicket
@@ -66,8 +67,8 @@ class PeerCall(Protocol):
 class HttpPeers:
     """A PeerCall that uses pooled connections."""
 
-    def __init__(self, connect_timeout_s: float) -> None:
-        self._pool = ConnectionPool()
+    def __init__(self, identity: ClusterIdentity, connect_timeout_s: float) -> None:
+        self._pool = ConnectionPool(identity)
         self._connect_timeout_s = connect_timeout_s
 
     def __call__(

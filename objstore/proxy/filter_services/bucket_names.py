@@ -89,7 +89,7 @@ class ClaimedNames:
     def __init__(self, services: Services, infos: InfoCache) -> None:
         self._services = services
         self._infos = infos
-        self._calls: NodeClient = direct_client()
+        self._calls: NodeClient = direct_client(services.identity)
         self._rows = QueueRows(self._calls, lambda: services.rings.container.current, services.cluster.secrets)
         self._known: dict[str, _Known] = {}
 

@@ -42,7 +42,7 @@ def replication_services(
         peers = NodeClient(
             "objstore replication",
             Timeouts(_RESPONSE_S, _RESPONSE_S),
-            unresponsive=UnresponsiveServers(),
+            unresponsive=UnresponsiveServers.of(services.identity),
             pool=cast(ConnectionPool, services.caller.pool),  # Only tests have another kind.
             use_replication=use_replication,
         )

@@ -13,7 +13,7 @@ from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.database import Databases
 from objstore.db.kind import DatabaseKind
 from objstore.http.client.api import ConnectionPool
-from objstore.http.client.peer_identity import current_traffic
+from objstore.http.client.peer_identity import current_identity
 from objstore.peers.database_replication import DatabasePeers
 from objstore.replication.backfill import Backfill
 from objstore.replication.databases.file_transfer import DatabaseFileSender
@@ -42,7 +42,9 @@ def make_replicator(
     reloading = ReloadingRing(cluster.swift_dir / f"{kind.server}.ring.gz")
     assert reloading.current is not None  # Read the ring now, because a daemon without one must not start.
     logger = logging.getLogger(f"objstore.{surroundings.name}")
-    peers = DatabasePeers(ConnectionPool(), conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout)
+    peers = DatabasePeers(
+        ConnectionPool(current_identity()), conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout
+    )
     ip, port = surroundings.address
     idle_count = IDLE_CONNECTIONS_PER_PASS + settings.concurrency
     databases = Databases(
@@ -98,5 +100,5 @@ def _rsync(settings: AccountReplicatorSettings | ContainerReplicatorSettings, cl
         max(1, round(settings.conn_timeout)),
         settings.rsync_compress,
         cluster,
-        current_traffic(),
+        current_identity().traffic,
     )

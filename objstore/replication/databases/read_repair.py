@@ -29,6 +29,7 @@ from objstore.db.location import Location
 from objstore.db.replication import outbound
 from objstore.dbserver.server import DatabaseServer, digest_of, latest_timestamp
 from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
@@ -80,7 +81,9 @@ class DatabaseRepairHandlers:
 
     @classmethod
     def of(cls, node: DatabaseServer) -> DatabaseRepairHandlers:
-        peers = DatabasePeers(ConnectionPool(), conn_timeout_s=_CONNECT_S, node_timeout_s=PEER_TIMEOUT_S)
+        peers = DatabasePeers(
+            ConnectionPool(current_identity()), conn_timeout_s=_CONNECT_S, node_timeout_s=PEER_TIMEOUT_S
+        )
         sender = DatabaseSender(peers, DatabaseFileSender(peers), node.policies, node.clock, secrets=node.secrets)
         return cls(node, sender, 3 if node.databases.kind.server == "account" else 4)
 

@@ -23,6 +23,7 @@ from objstore.db.container import retired, survey
 from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit
 from objstore.db.merge import ObjectRow
+from objstore.http.client.api import ConnectionPool
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.shards import ShardingFailed
@@ -36,6 +37,7 @@ from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.damaged_nodes import damage_database
 from tests.support.database_replicas import Replicas, run_pass
 from tests.support.live_databases import when_unlocked
+from tests.support.open_traffic import OPEN
 from tests.support.sharding import Sharding
 from tests.support.storage_nodes import StorageNodes, eventually
 
@@ -49,7 +51,7 @@ class Site:
 
     def __init__(self, nodes, databases):
         self.nodes, self.databases, self.proxy = nodes, databases, nodes.proxy()
-        self.calls = NodeClient("test", Timeouts(5, 20))
+        self.calls = NodeClient("test", Timeouts(5, 20), ConnectionPool(OPEN))
         self.upkeep = ShardUpkeep(self.calls, lambda: databases.ring, databases.cluster.secrets, databases.clock)
         self.peers, self.generation = self.upkeep.peers, ""
         assert self.proxy.put(f"/v1/{ROOT}", {"X-Container-Meta-Color": "red"}).status == 201

@@ -5,8 +5,10 @@ import socket
 import pytest
 
 from objstore.daemon.node_share import NodeShares, belongs_to_process, can_connect, members_of, own_member, predecessors
+from objstore.http.client.api import ConnectionPool
 from objstore.ring.model import Ring
 from tests.support.clock import SimClock
+from tests.support.open_traffic import OPEN
 from tests.support.rings import make_device, make_ring
 
 NODES = [f"10.0.0.{number}:6200" for number in range(1, 6)]
@@ -119,5 +121,5 @@ class TestShares:
     def test_a_listener_is_reached_and_a_closed_port_is_not(self):
         with socket.create_server(("127.0.0.1", 0)) as listener:
             port = listener.getsockname()[1]
-            assert can_connect("127.0.0.1", port)
-        assert not can_connect("127.0.0.1", port)
+            assert can_connect("127.0.0.1", port, ConnectionPool(OPEN))
+        assert not can_connect("127.0.0.1", port, ConnectionPool(OPEN))

@@ -5,11 +5,13 @@ from contextlib import ExitStack
 
 import pytest
 
+from objstore.http.client.api import ConnectionPool
 from objstore.peers.batch_client import RETRY_BATCH_S, BatchClient, ObjectQuery
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.wire.batch import REQUESTS_AT_MOST, BatchItemResponse, encode_response
 from tests.support.clock import SimClock
+from tests.support.open_traffic import OPEN
 from tests.support.raw_peers import raw_peer
 
 pytestmark = pytest.mark.usefixtures("idle_time")
@@ -43,7 +45,7 @@ def clock():
 
 @pytest.fixture
 def client(clock):
-    return BatchClient(NodeClient("tester", Timeouts(20.0, 20.0)), clock.monotonic)
+    return BatchClient(NodeClient("tester", Timeouts(20.0, 20.0), ConnectionPool(OPEN)), clock.monotonic)
 
 
 def questions(*nodes, count=3, method="HEAD"):

@@ -7,6 +7,7 @@ import threading
 import pytest
 
 from objstore.core.timestamp import Timestamp
+from objstore.http.client.api import ConnectionPool
 from objstore.peers.container_rows import NO_RESPONSE, ContainerRows, RowResponse
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
@@ -15,6 +16,7 @@ from objstore.runtime import green
 from objstore.runtime.net.listen import listen
 from objstore.wire.container_update import Redirect
 from tests.support.clock import SimClock
+from tests.support.open_traffic import OPEN
 from tests.support.rings import make_device
 
 HEADERS = {"x-timestamp": "0000000005.00000", "x-size": "3"}
@@ -69,7 +71,7 @@ def container():
 
 @pytest.fixture
 def rows():
-    return ContainerRows(NodeClient("object-updater", Timeouts(5.0, 20.0)), SimClock().monotonic)
+    return ContainerRows(NodeClient("object-updater", Timeouts(5.0, 20.0), ConnectionPool(OPEN)), SimClock().monotonic)
 
 
 def test_a_row_says_that_it_would_follow_a_redirect(container, rows):
@@ -134,7 +136,7 @@ def test_many_rows_may_be_refused(container, rows, status):
 @pytest.mark.parametrize("status", [400, 405, 501])
 def test_who_does_not_know_update_is_not_asked_again_for_a_while(container, status):
     clock = SimClock()
-    rows = ContainerRows(NodeClient("x", Timeouts(5.0, 20.0)), clock.monotonic)
+    rows = ContainerRows(NodeClient("x", Timeouts(5.0, 20.0), ConnectionPool(OPEN)), clock.monotonic)
     container.answers["UPDATE"] = status, {}
     assert rows.send_many(container.node, 7, "a/c", HEADERS, b"[{}]") is None
     assert not rows.may_take_many(container.node)
@@ -165,7 +167,8 @@ def test_an_unresponsive_node_costs_its_timeout_once(container):
 
     with listen(("127.0.0.1", 0)) as frozen:
         rows = ContainerRows(
-            NodeClient("x", Timeouts(5.0, 0.05), unresponsive=UnresponsiveServers(never)), SimClock().monotonic
+            NodeClient("x", Timeouts(5.0, 0.05), ConnectionPool(OPEN), unresponsive=UnresponsiveServers(never)),
+            SimClock().monotonic,
         )
         node = node_at(frozen.getsockname()[1])
         assert rows.send(node, 7, "PUT", "a/c/o", HEADERS) == NO_RESPONSE

@@ -12,6 +12,7 @@ from objstore.http.client.api import ConnectionPool
 from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
 from objstore.runtime import green
 from objstore.runtime.concurrency import running_time
+from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import eventually
 
 BODY = bytes(range(256)) * 65536
@@ -21,7 +22,7 @@ REQUEST = BackendRequest("PUT", "/0/a/c/o", [("Content-Length", str(len(BODY)))]
 @pytest.fixture
 def started():
     """Yields an exchange with a server that has not read anything, and the server's end of the connection."""
-    pool = ConnectionPool()
+    pool = ConnectionPool(OPEN)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         node = SimpleNamespace(name="sda", address=listener.getsockname())
         exchange = BackendCaller(pool, 20.0, 20.0).start(node, REQUEST)
@@ -69,7 +70,7 @@ def test_an_early_response_is_read_and_ends_the_upload_and_its_connection(starte
 
 def test_a_deadline_stays_postponed_when_another_exchange_has_completed(started):
     exchange, server = started
-    with socket.create_server(("127.0.0.1", 0)) as listener, closing(ConnectionPool()) as pool:
+    with socket.create_server(("127.0.0.1", 0)) as listener, closing(ConnectionPool(OPEN)) as pool:
         node = SimpleNamespace(name="sda", address=listener.getsockname())
         other = BackendCaller(pool, 20.0, 20.0).start(node, BackendRequest("HEAD", "/0/a", []))
         deadline_s = green.monotonic() + 0.5

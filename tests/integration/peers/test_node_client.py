@@ -6,11 +6,13 @@ from contextlib import ExitStack
 
 import pytest
 
+from objstore.http.client.api import ConnectionPool
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.runtime import green
 from tests.support.clock import SimClock
+from tests.support.open_traffic import OPEN
 from tests.support.raw_peers import raw_node, raw_peer
 
 pytestmark = pytest.mark.usefixtures("idle_time")
@@ -36,7 +38,7 @@ def until(condition):
 
 def test_a_request_reaches_the_replication_address_with_the_common_headers(peers):
     node, heard = peers(OK)
-    client = NodeClient("tester", PATIENT, headers=[("X-Always", "yes")])
+    client = NodeClient("tester", PATIENT, ConnectionPool(OPEN), headers=[("X-Always", "yes")])
     answer = client.request(node, "GET", "/7/a/c?format=json", [("X-This", "time")])
     assert answer == Reply(node, 200, {"content-length": "5"}, b"hello")
     head, *lines = bytes(heard).decode().split("\r\n")
@@ -49,7 +51,7 @@ def test_every_node_answers_for_itself_in_the_order_asked(peers):
     first, _ = peers(OK)
     broken, _ = peers(None)
     refused, _ = peers(b"HTTP/1.1 507 No\r\nContent-Length: 0\r\n\r\n")
-    answers = NodeClient("tester", PATIENT).request_all([first, broken, refused], "GET", "/7/a/c")
+    answers = NodeClient("tester", PATIENT, ConnectionPool(OPEN)).request_all([first, broken, refused], "GET", "/7/a/c")
     assert [getattr(answer, "status", None) for answer in answers] == [200, None, 507]
     assert isinstance(answers[1], NodeFailure) and "closed" in answers[1].reason
 
@@ -73,7 +75,7 @@ def test_every_node_answers_for_itself_in_the_order_asked(peers):
 )
 def test_an_answer_that_is_none_is_a_failure_that_names_the_node(peers, pieces, problem):
     node, _ = peers(*pieces)
-    answer = NodeClient("tester", PATIENT).request(node, "GET", "/7", answer_bytes_max=1000)
+    answer = NodeClient("tester", PATIENT, ConnectionPool(OPEN)).request(node, "GET", "/7", answer_bytes_max=1000)
     assert isinstance(answer, NodeFailure)
     assert "/sdb1" in answer.reason and problem in answer.reason
 
@@ -81,21 +83,21 @@ def test_an_answer_that_is_none_is_a_failure_that_names_the_node(peers, pieces, 
 def test_who_says_nothing_costs_one_deadline_and_not_one_for_each(peers):
     silent = [peers()[0] for _ in range(3)]
     good, _ = peers(OK)
-    answers = NodeClient("tester", NO_PATIENCE).request_all([*silent, good], "GET", "/7")
+    answers = NodeClient("tester", NO_PATIENCE, ConnectionPool(OPEN)).request_all([*silent, good], "GET", "/7")
     assert [isinstance(answer, NodeFailure) and answer.is_timeout for answer in answers[:3]] == [True] * 3
 
 
 def test_a_body_that_drips_ends_at_its_deadline(peers):
     """Each byte comes in time, the whole never does."""
     node, _ = peers(b"HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n", *[b"x", 0.01] * 100_000)
-    answer = NodeClient("tester", Timeouts(20.0, 0.05)).request(node, "GET", "/7")
+    answer = NodeClient("tester", Timeouts(20.0, 0.05), ConnectionPool(OPEN)).request(node, "GET", "/7")
     assert isinstance(answer, NodeFailure) and answer.is_timeout
 
 
 def test_a_node_that_let_a_deadline_pass_is_left_alone_for_a_while(peers):
     node, heard = peers()
     clock = SimClock()
-    client = NodeClient("tester", NO_PATIENCE, unresponsive=RecentTimeouts(clock.monotonic))
+    client = NodeClient("tester", NO_PATIENCE, ConnectionPool(OPEN), unresponsive=RecentTimeouts(clock.monotonic))
     assert isinstance(client.request(node, "GET", "/7/first"), NodeFailure)
     again = client.request(node, "GET", "/7/second")
     assert isinstance(again, NodeFailure) and "after a recent timeout" in again.reason
@@ -109,7 +111,7 @@ def test_a_refused_connection_is_no_silence():
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         node = raw_node(closed.getsockname()[1])
-    client = NodeClient("tester", PATIENT, unresponsive=RecentTimeouts(SimClock().monotonic))
+    client = NodeClient("tester", PATIENT, ConnectionPool(OPEN), unresponsive=RecentTimeouts(SimClock().monotonic))
     for _ in range(2):
         answer = client.request(node, "GET", "/7")
         assert isinstance(answer, NodeFailure) and not answer.is_timeout
@@ -117,5 +119,5 @@ def test_a_refused_connection_is_no_silence():
 
 def test_interim_answers_without_end_are_no_answer(peers):
     node, _ = peers(*[b"HTTP/1.1 100 Continue\r\n\r\n" * 1000] * 1000)
-    answer = NodeClient("tester", PATIENT).request(node, "GET", "/7")
+    answer = NodeClient("tester", PATIENT, ConnectionPool(OPEN)).request(node, "GET", "/7")
     assert isinstance(answer, NodeFailure) and "interim" in answer.reason

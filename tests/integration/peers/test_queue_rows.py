@@ -4,11 +4,13 @@ from contextlib import ExitStack
 
 import pytest
 
+from objstore.http.client.api import ConnectionPool
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.queue_rows import QueueRows, Removal
 from objstore.wire.container_update import ContainerUpdate
 from tests.support.backends import SECRETS
 from tests.support.objects import ts
+from tests.support.open_traffic import OPEN
 from tests.support.raw_peers import raw_peer
 from tests.support.rings import ring_of
 
@@ -31,7 +33,7 @@ def test_rows_are_removed_when_enough_primaries_have_taken_them(answers, by_one,
     with ExitStack() as stack:
         said = [f"HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n".encode() for status in answers]
         ring = ring_of([stack.enter_context(raw_peer([piece]))[0] for piece in said])
-        rows = QueueRows(NodeClient("tester", Timeouts(20.0, 20.0)), lambda: ring, SECRETS)
+        rows = QueueRows(NodeClient("tester", Timeouts(20.0, 20.0), ConnectionPool(OPEN)), lambda: ring, SECRETS)
         removals = [Removal("one", ts(5)), Removal("two", ts(5))]
         assert rows.remove("a", "c", removals) is by_one
         assert rows.remove("a", "c", removals, by_quorum=True) is by_quorum
@@ -51,6 +53,6 @@ def test_rows_are_added_when_most_primaries_have_taken_them(answers, is_taken):
     with ExitStack() as stack:
         said = [f"HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n".encode() for status in answers]
         ring = ring_of([stack.enter_context(raw_peer([piece]))[0] for piece in said])
-        rows = QueueRows(NodeClient("tester", Timeouts(20.0, 20.0)), lambda: ring, SECRETS)
+        rows = QueueRows(NodeClient("tester", Timeouts(20.0, 20.0), ConnectionPool(OPEN)), lambda: ring, SECRETS)
         added = [ContainerUpdate("PUT", "a", "c", name, 0, ts(5), 0, "text/plain", "e") for name in ("one", "two")]
         assert rows.add_many(added) is is_taken

@@ -9,6 +9,7 @@ from objstore.peers.unresponsive import UnresponsiveServers, options
 from objstore.runtime import green
 from tests.support.http import wait_until
 from tests.support.limits import Frozen, settle
+from tests.support.open_traffic import OPEN
 
 A, B, C = ("10.0.0.1", 6200), ("10.0.0.1", 6201), ("10.0.0.2", 6200)
 
@@ -139,7 +140,7 @@ def test_options_waits_for_an_answer_over_the_wire(listener):
 
 def test_a_server_that_accepts_and_says_nothing_has_not_answered(listener, monkeypatch):
     monkeypatch.setattr(module, "PROBE_TIMEOUT_S", 0.05)
-    assert options(listener.getsockname()) is False
+    assert options(OPEN, listener.getsockname()) is False
 
 
 @pytest.mark.parametrize("ends", ["refused", "closed"])
@@ -148,7 +149,7 @@ def test_a_refusal_is_an_answer(listener, ends):
         listener.close()
         with socket.create_server(("127.0.0.1", 0)) as other:
             address = other.getsockname()
-        assert options(address) is True
+        assert options(OPEN, address) is True
     else:
         asked = green.spawn(options, listener.getsockname())
         accepted(listener).close()

@@ -15,6 +15,7 @@ from objstore.replication.backfill import Backfill
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
+from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import FILES, Away, StorageNodes, forget_settings
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
@@ -55,8 +56,8 @@ def lose(nodes, number, kind):
 def catch_up(nodes, number, kind):
     """Runs a backfill as the node's replicator does. Returns the number of partitions that are still stale."""
     clock, timeouts = SystemClock(), Timeouts(5.0, 20.0)
-    calls = ReplicateCalls(NodeClient("test", timeouts))
-    peers = DatabasePeers(ConnectionPool(), conn_timeout_s=5.0, node_timeout_s=20.0)
+    calls = ReplicateCalls(NodeClient("test", timeouts, ConnectionPool(OPEN)))
+    peers = DatabasePeers(ConnectionPool(OPEN), conn_timeout_s=5.0, node_timeout_s=20.0)
     ask = peers.catch_up if kind == "container" else lambda node, *question: calls.catch_up(node, 0, *question)
     votes = SyncStateStore(nodes.device_root(number), nodes.directory, f"{kind}s", clock)
     replicator = Backfill(votes, Fs(), clock, ask)

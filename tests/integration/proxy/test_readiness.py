@@ -15,6 +15,7 @@ from objstore.proxy.readiness import service, survey
 from objstore.ring.model import Ring
 from objstore.runtime import green
 from tests.support.http import running_server
+from tests.support.open_traffic import OPEN
 from tests.support.rings import make_ring
 
 
@@ -33,7 +34,7 @@ def check(monkeypatch):
                 start_response(f"{statuses[drive] if requests[-1] == 'HEAD' else 405} -", [("Content-Length", "0")])
                 return []
 
-            port, plain, pool = stack.enter_context(running_server(app)).port, make_ring(3), ConnectionPool()
+            port, plain, pool = stack.enter_context(running_server(app)).port, make_ring(3), ConnectionPool(OPEN)
             stack.callback(pool.close)
             ring = Ring(plain.header, plain.rows, [replace(device, port=port) for device in plain.devices])
             place = SimpleNamespace(ring=ring, path="/0/absent", settings=SimpleNamespace(is_strong=True))

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
@@ -9,11 +10,14 @@ from objstore.daemon.database_auditor import DatabaseAuditor
 from objstore.daemon.database_formats import FormatUpkeep
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.db.page_checksums import has_checksums
+from objstore.http.client.refusals import PeerRefusals
+from objstore.http.wsgi.response import plain
 from objstore.inventory import formats
 from objstore.inventory.formats import PeerConfirmation
 from objstore.runtime.disk.devices import Devices
 from tests.support.database_replicas import LOGGER, Replicas
 from tests.support.databases import row, time_of
+from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import StorageNodes
 
 ROWS = [row(f"o{number}") for number in range(5)]
@@ -43,10 +47,10 @@ def make(replicas, *rows_of_replicas):
     return brokers
 
 
-def audited(replicas, position=0, stored_format=6):
+def audited(replicas, position=0, stored_format=6, identity=OPEN):
     replicas.databases.stored_format = stored_format
     devices = Devices(replicas.nodes.device_root(replicas.order()[0][position].id), False)
-    upkeep = FormatUpkeep(PeerConfirmation.of(replicas.cluster, replicas.kind))
+    upkeep = FormatUpkeep(PeerConfirmation.of(replicas.cluster, replicas.kind, identity))
     auditor = DatabaseAuditor("auditor", replicas.databases, devices, LOGGER, formats=upkeep)
     return sum((Counter(auditor.run(job)) for job in auditor.jobs(EVERYTHING)), Counter())
 
@@ -66,6 +70,16 @@ def test_the_auditor_follows_the_format_in_both_directions(nodes, kind):
         assert gains_checksums(replicas) and audited(replicas) == {"passed": 1}
         assert audited(replicas, stored_format=5) == {"passed": 1, "lowered": 1} and not has_checksums(path)
         assert gains_checksums(replicas)
+
+
+@pytest.mark.parametrize("status", [401, 403])
+def test_a_refusal_of_the_comparison_is_logged_and_counted(replicas, status, caplog):
+    make(replicas)
+    for node in range(3):
+        replicas.nodes.replace(node, "container", lambda environ, start: plain(status)(environ, start))
+    identity = replace(OPEN, refusals=PeerRefusals())
+    assert audited(replicas, identity=identity)["without_checksums"] == 1
+    assert identity.refusals.count == 3 and f"with {status}" in caplog.text
 
 
 @pytest.mark.parametrize("change", [{"size": 2}, {"etag": "f"}, {"content_type": "a/b"}, {"deleted": 1}], ids=str)

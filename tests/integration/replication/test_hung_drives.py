@@ -10,6 +10,7 @@ from objstore.daemon import database_auditor
 from objstore.daemon.pass_ import EVERYTHING, FAILURES
 from objstore.db import live_copy, on_disk
 from objstore.db.database import Database
+from objstore.http.client.api import ConnectionPool
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.replication import rsync_process
@@ -31,6 +32,7 @@ from tests.integration.replication import test_db_at_rest as at_rest
 from tests.integration.replication.databases import test_sender as db_sender
 from tests.support.backends import container_server
 from tests.support.object_server import ObjectNode
+from tests.support.open_traffic import OPEN
 from tests.support.replication import Copies, make_replicator, run_pass
 from tests.support.storage_nodes import FILES, StorageNodes
 from tests.support.wsgi import call
@@ -129,7 +131,7 @@ def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
         copies.put(source, name)
         hang.at(FilePartition, "open_replica", nodes.device_root(source) / f"sd{source}")
         replica = copies.ring.primaries(copies.partition(name))[0]
-        client = NodeClient("tester", Timeouts(60, 60))
+        client = NodeClient("tester", Timeouts(60, 60), ConnectionPool(OPEN))
         response = client.request(replica, SPREAD, f"/{copies.partition(name)}{name}", [(TO, str(target))])
         client.close()
         hang.heal()

@@ -18,6 +18,7 @@ from objstore.wire.update_targets import UpdateTarget
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.clock import SimClock
 from tests.support.databases import LOGGER, make_container
+from tests.support.open_traffic import OPEN
 from tests.support.wsgi import call
 
 PATH = "/sdb1/7/AUTH_a/c"
@@ -92,7 +93,7 @@ def test_container_on_a_handoff_is_not_reported(tmp_path):
 
 def test_an_unchanged_container_is_not_reported(tmp_path):
     accounts = Accounts()
-    updates = AccountUpdates(accounts, timeout_s=1, unresponsive=UnresponsiveServers(), logger=LOGGER)
+    updates = AccountUpdates(accounts, timeout_s=1, unresponsive=UnresponsiveServers.of(OPEN), logger=LOGGER)
     reports = CountReporter(updates, lambda account: NODES, interval_s=1, logger=LOGGER)
     broker, path = make_container(tmp_path), BackendPath("sda1", "7", "AUTH_v", "c")
     assert reports.report(path, broker)

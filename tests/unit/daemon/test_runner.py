@@ -130,6 +130,13 @@ def test_failures_that_a_job_counts_make_the_pass_incomplete():
     assert not report.is_complete
 
 
+def test_a_refusal_by_a_peer_fails_the_pass_although_the_job_has_ignored_it():
+    refusals = []
+    listed = ListedPass(jobs("a"), lambda job: refusals.extend([job] * (not refusals)) or {"success": 1})
+    runner = Runner(listed, Schedule(30.0), SimClock(), refusal_count=refusals.__len__)
+    assert [runner.run_once().counts for _ in range(2)] == [{"success": 1, "failures": 1}, {"success": 1}]
+
+
 def test_the_scope_reaches_the_pass():
     listed = ListedPass()
     make_runner(listed).run_once(PassScope(devices=frozenset({"sdb1"})))

@@ -33,6 +33,8 @@ from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.container.moved import move_in
 from objstore.db.database import Database, Databases
 from objstore.db.location import Location
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.http.wsgi.moves import MOVES, MoveService, StoredRecord
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
@@ -233,7 +235,13 @@ def factory(context: DaemonContext[ContainerMoverSettings]) -> ContainerMover:
         local_addresses(ip),
         port,
         InternalClient(context.pipeline(""), "objstore container-mover"),
-        NodeClient("container-mover", _PEER_TIMEOUTS, headers=OF_A_DAEMON, unresponsive=timeouts),
+        NodeClient(
+            "container-mover",
+            _PEER_TIMEOUTS,
+            ConnectionPool(current_identity()),
+            headers=OF_A_DAEMON,
+            unresponsive=timeouts,
+        ),
         context.cluster.policies,
         context.clock,
     )

@@ -50,6 +50,7 @@ from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_proces
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.rest import RestRule, all_but
 from objstore.db.container.misplaced import QUEUE_ACCOUNT
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.http.wsgi.moves import MOVES, ConversionResult, MoveService
@@ -324,7 +325,7 @@ def factory(surroundings: DaemonContext[ContainerReconcilerSettings]) -> Contain
     # An encrypted object is moved unchanged. With another key it would be a different object with the same age.
     pipeline = surroundings.pipeline(settings.internal_client_conf_path, without=("encryption",))
     client = InternalClient(pipeline, "objstore container-reconciler")
-    calls = direct_client()
+    calls = direct_client(current_identity())
     policies = ContainerPolicies(calls, lambda: ring.current, cluster.secrets, clock)
     queue = QueueRows(calls, lambda: ring.current, cluster.secrets)
     shares = NodeShares(lambda: ring.current, surroundings.address, clock.monotonic)

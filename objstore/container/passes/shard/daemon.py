@@ -26,6 +26,8 @@ from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import DEFERRED, FAILURES, Counts, PassReport, PassScope
 from objstore.daemon.rest import RestRule, all_but
 from objstore.daemon.sharding_reports import SHARD_CHANGES, ShardingReport
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.shard_maps import SHARD_MAPS
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
@@ -239,7 +241,13 @@ def factory(context: DaemonContext[ContainerSharderSettings]) -> ContainerSharde
     """Creates the pass. Raises ConfigError."""
     settings, clock, (ip, port) = context.settings, context.clock, context.address
     ring = ReloadingRing(context.cluster.swift_dir / "container.ring.gz")
-    calls = NodeClient(context.name, _PEER_TIMEOUTS, headers=OF_A_DAEMON, unresponsive=RecentTimeouts(clock.monotonic))
+    calls = NodeClient(
+        context.name,
+        _PEER_TIMEOUTS,
+        ConnectionPool(current_identity()),
+        headers=OF_A_DAEMON,
+        unresponsive=RecentTimeouts(clock.monotonic),
+    )
     registers = InternalClient(context.pipeline(""), "objstore container-sharder").services()[SHARD_MAPS]
     peers = ShardPeers(calls, lambda: ring.current, context.cluster.secrets)
     horizon = ReclaimHorizon(settings.recon_directory, "container", clock)

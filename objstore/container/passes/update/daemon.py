@@ -56,6 +56,8 @@ from objstore.db.location import CONTAINERS, Location
 from objstore.db.on_disk import FileSignature, file_signature
 from objstore.db.pending import unmerged
 from objstore.db.replication.summary import container_stat_of
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import is_success
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts
@@ -361,7 +363,10 @@ def factory(surroundings: DaemonContext[ContainerUpdaterSettings]) -> ContainerU
     databases = Databases(KIND, _log, idle_connections=IDLE_CONNECTIONS_PER_PASS)
     ring = ReloadingRing(cluster.swift_dir / "account.ring.gz")
     calls = NodeClient(
-        "container-updater", Timeouts(settings.conn_timeout, settings.node_timeout), unresponsive=UnresponsiveServers()
+        "container-updater",
+        Timeouts(settings.conn_timeout, settings.node_timeout),
+        ConnectionPool(current_identity()),
+        unresponsive=UnresponsiveServers.of(current_identity()),
     )
     containers = ReloadingRing(cluster.swift_dir / "container.ring.gz")
     object_rings = {policy.index: policy_ring(cluster.swift_dir, policy) for policy in cluster.policies}

@@ -39,6 +39,7 @@ from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_proces
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.rest import RestRule, all_but
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import ENTRY_TERMS, EntryTerms
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
@@ -437,7 +438,7 @@ def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer
     path, agent = settings.internal_client_conf_path, "objstore object-expirer"
     client = InternalClient(surroundings.pipeline(path), agent)
     release = PartReleases(InternalClient(surroundings.pipeline(path, FILTERS), agent)).release
-    calls = direct_client(unresponsive=RecentTimeouts(surroundings.clock.monotonic))
+    calls = direct_client(current_identity(), unresponsive=RecentTimeouts(surroundings.clock.monotonic))
     queue = QueueRows(calls, lambda: containers.current, cluster.secrets)
     rings = ObjectRings(cluster.swift_dir, cluster.policies)
     records = RecordDeletes(calls, {policy.index for policy in cluster.policies if policy.has_write_batches})

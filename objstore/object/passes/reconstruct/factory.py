@@ -9,6 +9,7 @@ from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import policy_directory
 from objstore.daemon.context import DaemonContext
 from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.reconstruct.catch_up import CatchUpCheck
 from objstore.object.passes.reconstruct.daemon import NAME, ObjectReconstructor
@@ -40,7 +41,7 @@ from objstore.wire.request import OF_A_DAEMON
 @reads(ObjectReconstructorSettings)
 def factory(context: DaemonContext[ObjectReconstructorSettings]) -> ObjectReconstructor:
     settings, cluster, devices, clock = context.settings, context.cluster, context.devices, context.clock
-    fs, pool = GreenFs(), ConnectionPool()
+    fs, pool = GreenFs(), ConnectionPool(current_identity())
     schemes = {policy.index: policy.erasure for policy in cluster.policies if policy.erasure is not None}
     # A cluster without erasure coding pays for no further copy of its rings.
     rings = ObjectRings(cluster.swift_dir, cluster.policies if schemes else ())

@@ -9,7 +9,7 @@ from objstore.config.settings import reads
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.daemon.context import DaemonContext
 from objstore.http.client.api import ConnectionPool
-from objstore.http.client.peer_identity import current_traffic
+from objstore.http.client.peer_identity import current_identity
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.daemon import HandoffOptions, ObjectReplicator
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
@@ -52,8 +52,10 @@ def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectRepl
     )
     engines = engines_for(cluster.policies, context)
     threads = DeviceThreads(settings.threads_per_disk, devices.root)
-    caller = BackendCaller(ConnectionPool(), settings.conn_timeout, settings.node_timeout)
-    client = NodeClient("object-replicator", Timeouts(settings.conn_timeout, settings.http_timeout))
+    caller = BackendCaller(ConnectionPool(current_identity()), settings.conn_timeout, settings.node_timeout)
+    client = NodeClient(
+        "object-replicator", Timeouts(settings.conn_timeout, settings.http_timeout), ConnectionPool(current_identity())
+    )
     calls = ReplicateCalls(client, rings.part_power)
     here = LocalServer(local_addresses(surroundings.address[0]), surroundings.address[1])
     deliverer = ObjectTransfers(
@@ -114,5 +116,5 @@ def _rsync(settings: ObjectReplicatorSettings, cluster: str) -> RsyncPush | None
         settings.rsync_bwlimit,
         settings.rsync_compress,
         cluster,
-        current_traffic(),
+        current_identity().traffic,
     )

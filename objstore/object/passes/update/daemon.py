@@ -27,6 +27,8 @@ from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.recon import QUARANTINED_ITEMS
 from objstore.daemon.rest import RestRule, all_but
+from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.update.batch import UpdateBatch
@@ -404,7 +406,10 @@ def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater
     settings, cluster, clock = surroundings.settings, surroundings.cluster, surroundings.clock
     ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
     calls = NodeClient(
-        "object-updater", Timeouts(settings.conn_timeout, settings.node_timeout), unresponsive=UnresponsiveServers()
+        "object-updater",
+        Timeouts(settings.conn_timeout, settings.node_timeout),
+        ConnectionPool(current_identity()),
+        unresponsive=UnresponsiveServers.of(current_identity()),
     )
     peers, resender = ContainerRows(calls, clock.monotonic), None
     if settings.resend_interval:

@@ -21,6 +21,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.database_replicas import Replicas
 from tests.support.late_daemons import LateClock
+from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import FILES, StorageNodes
 
 ACCOUNT = "AUTH_v"
@@ -53,7 +54,7 @@ class World:
         clock = LateClock(ahead_s)
         node = self.accounts.order()[0][position].id
         directory = self.nodes.directory
-        self.clients.append(DirectClient(conn_timeout_s=2, node_timeout_s=timeout_s, monotonic=clock.monotonic))
+        self.clients.append(DirectClient(OPEN, conn_timeout_s=2, node_timeout_s=timeout_s, monotonic=clock.monotonic))
         return AccountReaper(
             Devices(self.nodes.device_root(node), False),
             lambda name: load(directory / f"{name}.ring.gz"),

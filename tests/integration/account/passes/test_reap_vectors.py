@@ -12,6 +12,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.http import running_server
+from tests.support.open_traffic import OPEN
 from tests.support.replica_server import ReplicaServer
 from tests.support.rings import make_device
 from tests.support.wire import exchanges
@@ -38,7 +39,7 @@ def test_our_reaper_asks_as_recorded(tmp_path):
         device = make_device(0, port=running.port, replication_port=running.port, device="sdb1")
         ring = Ring(RingHeader(24), [array("H", [0] * 256)], [device])
         clock = SystemClock()
-        peers = DirectClient(conn_timeout_s=2, node_timeout_s=5, monotonic=clock.monotonic)
+        peers = DirectClient(OPEN, conn_timeout_s=2, node_timeout_s=5, monotonic=clock.monotonic)
         reaper = AccountReaper(
             Devices(tmp_path, False), lambda name: ring, frozenset(), 0, SECRETS, POLICIES, peers, clock
         )

@@ -10,6 +10,7 @@ from objstore.container.passes.update.daemon import ContainerUpdater
 from objstore.core.timestamp import Timestamp
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.merge import ObjectRow
+from objstore.http.client.api import ConnectionPool
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
@@ -18,6 +19,7 @@ from objstore.runtime.disk.devices import Devices
 from tests.replay.wire.sink import Sink
 from tests.support.backends import SECRETS
 from tests.support.databases import VECTORS, container_databases
+from tests.support.open_traffic import OPEN
 from tests.support.passes import make_runner
 from tests.support.rings import make_device
 
@@ -55,7 +57,7 @@ def test_it_asks_as_recorded(tmp_path):
     with ExitStack() as stack:
         sinks = [stack.enter_context(Sink()) for _ in DEVICES]
         ring, clock = ring_of(sinks), SystemClock()
-        peers = AccountRows(NodeClient("container-updater", Timeouts(5.0, 20.0)))
+        peers = AccountRows(NodeClient("container-updater", Timeouts(5.0, 20.0), ConnectionPool(OPEN)))
         devices = Devices(tmp_path, mount_check=False)
         report = make_runner(ContainerUpdater(devices, databases, SECRETS, lambda: ring, peers, clock)).run_once()
         assert (report.counts["success"], report.is_complete) == (2, True)

@@ -22,13 +22,14 @@ from objstore.runtime import green
 from tests.support.descriptors import open_descriptors
 from tests.support.http import running_server, stand_for, unanswering_address, wait_until
 from tests.support.http_script import scripted_server
+from tests.support.open_traffic import OPEN
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
 
 @pytest.fixture
 def pool():
-    pool = ConnectionPool()
+    pool = ConnectionPool(OPEN)
     yield pool
     pool.close()
 
@@ -217,7 +218,7 @@ def test_a_connection_that_breaks_within_its_answer_is_not_tried_again(pool):
 
 
 def test_idle_connections_are_bounded_in_number_and_time():
-    pool = ConnectionPool(idle_per_address=2, idle_s=0.05)
+    pool = ConnectionPool(OPEN, idle_per_address=2, idle_s=0.05)
     with running_server(echo) as server:
         connections = [begin(pool, server) for _ in range(4)]
         for connection in connections:
@@ -234,12 +235,12 @@ def test_a_refused_connection_says_where():
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
     with pytest.raises(ConnectFailed, match=f"127.0.0.1:{port}: Connection refused"):
-        ConnectionPool().connect("127.0.0.1", port, 5)
+        ConnectionPool(OPEN).connect("127.0.0.1", port, 5)
 
 
 def test_a_connect_that_hangs_ends_in_time():
     with unanswering_address() as address, pytest.raises(ConnectFailed, match="no connection within "):
-        ConnectionPool().connect(*address, 0.05)
+        ConnectionPool(OPEN).connect(*address, 0.05)
 
 
 def test_an_address_that_does_not_answer_leaves_time_for_the_next(pool, monkeypatch):

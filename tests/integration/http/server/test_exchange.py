@@ -4,6 +4,7 @@ import pytest
 
 from objstore.http.client.api import ConnectionPool, request
 from tests.support.http import running_server
+from tests.support.open_traffic import OPEN
 
 
 def echo(environ, start_response):
@@ -14,7 +15,7 @@ def echo(environ, start_response):
 
 @pytest.fixture
 def pool():
-    pool = ConnectionPool()
+    pool = ConnectionPool(OPEN)
     yield pool
     pool.close()
 

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -12,6 +13,8 @@ from objstore.core.http.headers import environ_key
 from objstore.core.traffic import TrafficMode, TrafficPolicy
 from objstore.http.client.api import ConnectionPool, PeerError, PeerTimedOut, request
 from objstore.http.client.errors import AuthenticationFailed
+from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.refusals import PeerRefusals
 from objstore.http.protocol.head import head_bytes
 from objstore.http.server.handshake import ConnectionAdmission
 from objstore.http.server.limits import ServerLimits
@@ -19,6 +22,7 @@ from objstore.node.admission import is_public
 from objstore.runtime import green
 from objstore.wire.handshake import CHALLENGE, HELLO, NONCE_BYTES, Hello, accept_challenge, accept_hello
 from tests.support.http import PATIENCE_S, RawClient, running_server
+from tests.support.open_traffic import OPEN
 
 KEY, OTHER_KEY = b"k" * 32, b"o" * 32
 TOKEN = "Bearer token"
@@ -80,7 +84,7 @@ def challenged(client, hello):
 
 def call(address, traffic, count=1, timeout_s=PATIENCE_S):
     """Sends requests through one pool, as a proxy does, and returns the last status."""
-    with contextlib.closing(ConnectionPool(traffic=traffic)) as pool:
+    with contextlib.closing(ConnectionPool(replace(OPEN, traffic=traffic, refusals=PeerRefusals()))) as pool:
         for _ in range(count):
             head, _ = request(
                 pool, *address, "PUT", "/private", [("Host", "h"), ("Content-Length", "4")], b"data",
@@ -105,6 +109,18 @@ def test_a_request_without_a_proof_is_refused(mode):
         response = client.read_to_end()
     assert response.startswith(b"HTTP/1.1 401") and response.count(b"HTTP/1.1") == 1
     assert not app.paths
+
+
+@pytest.mark.parametrize("traffic", [OPEN.traffic, FixedTraffic(AUTHENTICATED, OTHER_KEY)], ids=["no key", "other key"])
+def test_a_caller_logs_and_counts_each_refusal(traffic, tmp_path, caplog):
+    identity = ClusterIdentity("a" * 16, tmp_path, traffic)
+    with storage_server() as (address, _), contextlib.closing(ConnectionPool(identity)) as pool:
+        with pytest.raises(AuthenticationFailed):
+            request(
+                pool, *address, "GET", "/private", [("Host", "h")],
+                connect_timeout_s=PATIENCE_S, timeout_s=PATIENCE_S, max_body_bytes=1000,
+            )  # fmt: skip
+    assert identity.refusals.count == 1 and "this server is not used" in caplog.text
 
 
 @both_modes

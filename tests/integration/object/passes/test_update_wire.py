@@ -12,6 +12,7 @@ from urllib.parse import unquote
 import pytest
 
 from objstore.core.timestamp import Timestamp
+from objstore.http.client.api import ConnectionPool
 from objstore.object.passes.update.daemon import ObjectUpdater
 from objstore.peers.container_rows import ContainerRows
 from objstore.peers.node_client import NodeClient, Timeouts
@@ -24,6 +25,7 @@ from objstore.storage.outbox import pending
 from objstore.storage.outbox.pending import DeferredUpdate
 from tests.replay.wire.sink import Sink
 from tests.support.backends import POLICIES, SECRETS
+from tests.support.open_traffic import OPEN
 from tests.support.passes import make_runner
 from tests.support.rings import make_device
 from tests.unit.object.test_wire import VECTORS
@@ -63,7 +65,7 @@ def make_updater(root, hosts):
     rows = [array("H", [number] * (1 << PART_POWER)) for number in range(3)]
     ring = Ring(RingHeader(HASH_BITS - PART_POWER), rows, devices)
     clock = SystemClock()
-    peers = ContainerRows(NodeClient("object-updater", Timeouts(5.0, 20.0)), clock.monotonic)
+    peers = ContainerRows(NodeClient("object-updater", Timeouts(5.0, 20.0), ConnectionPool(OPEN)), clock.monotonic)
     return ObjectUpdater(Devices(root, mount_check=False), POLICIES, SECRETS, lambda: ring, peers, clock)
 
 

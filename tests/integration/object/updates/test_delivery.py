@@ -13,6 +13,7 @@ from objstore.runtime.green import Future, sleep, spawn
 from objstore.wire.container_update import ContainerUpdate
 from tests.support.clock import SimClock
 from tests.support.limits import Frozen
+from tests.support.open_traffic import OPEN
 
 TARGET = ContainerReplica("127.0.0.1", 6201, "/sda/7/AUTH_a/c ü")
 
@@ -206,7 +207,7 @@ def test_over_a_real_connection():
     thread.start()
     host, port = listener.getsockname()
     target = ContainerReplica(host, port, TARGET.path)
-    assert delivery_to(HttpPeers(1.0), SimClock(), 5.0).deliver(target, row(1))
+    assert delivery_to(HttpPeers(OPEN, 1.0), SimClock(), 5.0).deliver(target, row(1))
     thread.join(5)
     lines = received[0].decode("latin-1").split("\r\n")
     assert lines[0] == "PUT /sda/7/AUTH_a/c%20%C3%BC/o1 HTTP/1.1"
@@ -219,7 +220,7 @@ def test_nobody_listens():
     port = listener.getsockname()[1]
     listener.close()
     target = ContainerReplica("127.0.0.1", port, TARGET.path)
-    assert not delivery_to(HttpPeers(1.0), SimClock(), 5.0).deliver(target, row(1))
+    assert not delivery_to(HttpPeers(OPEN, 1.0), SimClock(), 5.0).deliver(target, row(1))
 
 
 def test_who_is_killed_in_line_is_passed_over(clock):

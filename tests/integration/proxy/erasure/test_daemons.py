@@ -19,6 +19,7 @@ from tests.integration.proxy.erasure.conftest import LARGE, SMALL, body_of, runn
 from tests.support.auditing import UNPACED, audit
 from tests.support.lifecycle import LifecycleWorld
 from tests.support.moves import MoveWorld
+from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import PART_POWER
 from tests.support.sync_world import SyncWorld, write_realms
 
@@ -60,14 +61,14 @@ def stored_names(nodes):
 
 
 def remove_dark_data(nodes, action="delete"):
-    with closing(direct_client("object-auditor")) as calls:
+    with closing(direct_client(OPEN, "object-auditor")) as calls:
         audit_all(nodes, lambda context: DarkData({"grace_age": "0", "action": action}, context, calls=calls))
 
 
 def remove_row(nodes, proxy, container, name):
     place = proxy.app._services.container_place(*container.split("/")[2:])
     headers = [("X-Timestamp", SystemClock().now().internal)]
-    with closing(direct_client("test")) as calls:
+    with closing(direct_client(OPEN, "test")) as calls:
         replies = calls.request_all(place.primaries, "DELETE", f"{place.path}/{name}", headers)
     assert {reply.status for reply in replies} == {204}
 

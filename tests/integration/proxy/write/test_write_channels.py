@@ -5,6 +5,7 @@ import logging
 import os
 import threading
 from contextlib import closing
+from dataclasses import replace
 from hashlib import md5
 
 import pytest
@@ -29,6 +30,7 @@ from tests.integration.http.server.test_handshake import FixedTraffic, both_mode
 from tests.integration.proxy.write import test_batched_write as batched
 from tests.integration.proxy.write.test_batched_write import PATH, connected_proxy, http_writes
 from tests.support.http import running_server
+from tests.support.open_traffic import OPEN
 from tests.support.replication import Copies
 from tests.support.storage_nodes import eventually
 from tests.support.wsgi import call
@@ -192,7 +194,7 @@ def test_records_of_every_size_cross_an_authenticated_or_encrypted_channel(mode)
     admission = ConnectionAdmission(FixedTraffic(mode), is_public=lambda *_: False)
     with (
         running_server(app, admission=admission) as server,
-        closing(ConnectionPool(traffic=FixedTraffic(mode))) as pool,
+        closing(ConnectionPool(replace(OPEN, traffic=FixedTraffic(mode)))) as pool,
     ):
         eventually(lambda: pool.write_channel((server.host, server.port), 10), "the channel is open")
         channel = pool.write_channel((server.host, server.port), 10)
@@ -213,7 +215,7 @@ def test_closing_a_channel_sends_the_waiting_confirmations(mode):
     app = BackendApp("object", {}, {}, own_handlers={METHOD: handler}, logger=logger)
     admission = ConnectionAdmission(FixedTraffic(mode), is_public=lambda *_: False)
     with running_server(app, admission=admission) as server:
-        with closing(ConnectionPool(traffic=FixedTraffic(mode))) as pool:
+        with closing(ConnectionPool(replace(OPEN, traffic=FixedTraffic(mode)))) as pool:
             eventually(lambda: pool.write_channel((server.host, server.port), 10), "the channel is open")
             call = pool.write_channel((server.host, server.port), 10).submit("lane", "[]")
             eventually(lambda: call.status, "the record has its result")

@@ -4,14 +4,23 @@ from __future__ import annotations
 
 import hashlib
 import json
+from contextvars import Context
 
 import pytest
 
 from objstore.core.hashing import HashSecrets
 from objstore.http.client.errors import PeerTimedOut, WrongServer
-from objstore.http.client.peer_identity import RECHECK_S, ClusterIdentity, PeerVerifier, ProbeResponse
+from objstore.http.client.peer_identity import (
+    RECHECK_S,
+    ClusterIdentity,
+    PeerVerifier,
+    ProbeResponse,
+    calling_as,
+    current_identity,
+)
 from objstore.wire.consistency.times import CONSISTENCY
 from objstore.wire.identity import CLUSTER, REFUSED, cluster_id
+from tests.support.open_traffic import OPEN
 
 PREVIOUS = {CONSISTENCY: "strong"}
 FILES = {"swift.conf": b"conf", "account.ring.gz": b"account", "object.ring.gz": b"object"}
@@ -42,7 +51,7 @@ class Server:
 def identity(tmp_path):
     for name, data in FILES.items():
         (tmp_path / name).write_bytes(data)
-    return ClusterIdentity("a" * 16, tmp_path)
+    return ClusterIdentity("a" * 16, tmp_path, OPEN.traffic)
 
 
 def peer_of(identity, server):
@@ -91,3 +100,10 @@ def test_a_frozen_server_delays_one_request_and_is_identified_when_it_responds(i
     server.is_frozen = False
     with pytest.raises(WrongServer):
         peer.check_after_response()
+
+
+def test_a_client_that_is_built_outside_its_factory_gets_no_identity(identity):
+    with calling_as(identity):
+        assert current_identity() is identity
+    with pytest.raises(LookupError):
+        Context().run(current_identity)
