@@ -52,7 +52,11 @@ class PartialFile:
         os.ftruncate(self.descriptor, size_bytes)
         if mtime_ns is not None:
             os.utime(self.descriptor, ns=(mtime_ns, mtime_ns))
-        os.fsync(self.descriptor)
+        try:
+            os.fsync(self.descriptor)
+        except OSError:
+            self.restart()  # The next attempt would verify the cached pages, which no later sync writes.
+            raise
         os.rename(self._name, self._final, src_dir_fd=self._directory, dst_dir_fd=self._directory)
 
     def discard(self) -> None:

@@ -202,7 +202,11 @@ class PartitionHashes:
                 self._fs.write(fd, line if lines[-1:] in (b"", b"\n") else b"\n" + line)
                 must_sync = presence.exists(f"{self._directory}/{PICKLE}")
             if must_sync or unsynced:
-                self._fs.sync_together([*unsynced, fd] if must_sync else unsynced)
+                try:
+                    self._fs.sync_together([*unsynced, fd] if must_sync else unsynced)
+                except OSError:
+                    self._fs.truncate(fd, len(lines))  # The next write would trust a line that the drive may lack.
+                    raise
         finally:
             os.close(fd)
         if is_new and must_sync:

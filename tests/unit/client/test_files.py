@@ -3,6 +3,7 @@
 
 import hashlib
 import os
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given
@@ -194,3 +195,12 @@ def test_small_segments_are_asked_for_together():
         ManifestSegment(99, 1),
     ]
     assert [len(group) for group in group_segments(parts)] == [5, 1, 1]
+
+
+def test_a_download_whose_sync_has_failed_is_not_resumed(tmp_path, monkeypatch):
+    with DownloadDirectory(str(tmp_path)).part(["file"], "etag") as part:
+        part.write(b"data", 0)
+        monkeypatch.setattr(os, "fsync", Mock(side_effect=OSError("failed")))
+        with pytest.raises(OSError, match="failed"):
+            part.commit(4, None)
+        assert part.size_bytes == 0 and not (tmp_path / "file").exists()

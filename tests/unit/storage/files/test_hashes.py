@@ -244,3 +244,13 @@ def test_comparing_replicas_opens_no_object(tmp_path):
     engine = make_disk_engine(tmp_path, fs=Blind())
     assert engine.hashes("sda", 0, "5") == engine.hashes("sda", 0, "5", relist=True) != {}
     assert [replica.hash_hex for replica in inventory(str(partition(tmp_path)), ADDRESS.suffix)] == [ADDRESS.hash_hex]
+
+
+def test_a_line_whose_sync_has_failed_is_written_again(tmp_path):
+    (tmp_path / "hashes.pkl").touch()
+    PartitionHashes(Fs(), str(tmp_path)).list_changed("abc")
+    with pytest.raises(OSError, match="failed"):
+        PartitionHashes(RecordingFs(fail={"sync": OSError("failed")}), str(tmp_path)).list_changed("def")
+    PartitionHashes(fs := RecordingFs(), str(tmp_path)).list_changed("def")
+    assert fs.events == [("write", "hashes.invalid"), ("sync", "hashes.invalid")]
+    assert (tmp_path / "hashes.invalid").read_text() == "abc\ndef\n"
