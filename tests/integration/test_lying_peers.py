@@ -273,7 +273,7 @@ def test_a_delete_that_one_server_refuses_is_left_to_the_proxy_and_tells_no_rows
             return [Reply(node, 412 if node.address == refusing else 204, {}) for node in nodes]
 
     ring = ring_of(nodes)
-    batches = BatchClient(Client("tester", PATIENT))
+    batches = BatchClient(Client("tester", PATIENT, ConnectionPool(OPEN)))
     together = BatchExpirer(batches, lambda index: ring, SECRETS, Rows(), 604_800.0)
     assert together.expire({task_of("0000000100-a/c/o"): 0}, 200.0) == {}
     assert asked == ["HEAD"] * 3 + ["DELETE"] * 3

@@ -129,7 +129,7 @@ def accepted(listener):
 
 
 def test_options_waits_for_an_answer_over_the_wire(listener):
-    asked = green.spawn(options, listener.getsockname())
+    asked = green.spawn(options, OPEN, listener.getsockname())
     with accepted(listener) as server:
         green.wait_readable(server.fileno(), 5)
         assert server.recv(1000).startswith(b"OPTIONS / HTTP/1.1\r\n")
@@ -151,6 +151,6 @@ def test_a_refusal_is_an_answer(listener, ends):
             address = other.getsockname()
         assert options(OPEN, address) is True
     else:
-        asked = green.spawn(options, listener.getsockname())
+        asked = green.spawn(options, OPEN, listener.getsockname())
         accepted(listener).close()
         assert asked.join() is True

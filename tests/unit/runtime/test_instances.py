@@ -6,10 +6,11 @@ import pytest
 
 from objstore.http.client.pool import ConnectionPool
 from objstore.runtime import green
+from tests.support.open_traffic import OPEN
 
 POOLS = {
     "threads": (lambda: green.ThreadPool(1), lambda: (green.ThreadPool.end_idle_threads(), green.ThreadPool.load())),
-    "connections": (ConnectionPool, ConnectionPool.idle_in_all),
+    "connections": (lambda: ConnectionPool(OPEN), ConnectionPool.idle_in_all),
 }
 
 
