@@ -23,7 +23,7 @@ from pathlib import Path
 
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.sql import Connection
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 
 LARGE_BYTES = 4 << 20
 """The size from which maintenance must not lock a whole database. An audit of a smaller one takes under 0.1 s."""

@@ -1,4 +1,4 @@
-"""No write may take only a part of its data unnoticed (objstore/runtime/disk/writes.py)."""
+"""No write may take only a part of its data unnoticed (objstore/runtime/host/writes.py)."""
 
 import ast
 import errno
@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 
 PACKAGE = Path(__file__).parents[2] / "objstore"
 CALLS = "write|pwrite|writev|pwritev|sendfile|splice|copy_file_range"
 SUSPECT = re.compile(rf"\bos\.({CALLS})\b|from os import|buffering|FileIO|\.raw\.write|open\(.*, 0\)")
 OWN_LOOPS = {
-    ("runtime/disk/writes.py", "write"),
-    ("runtime/disk/writes.py", "pwrite"),
+    ("runtime/host/writes.py", "write"),
+    ("runtime/host/writes.py", "pwrite"),
     ("runtime/disk/fs.py", "write"),  # The rest of a direct write is not aligned, and goes through the cache.
     ("runtime/telemetry/log_stream.py", "write"),  # The descriptor may be non-blocking.
     ("http/transport/stream.py", "sendfile"),

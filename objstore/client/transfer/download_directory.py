@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from objstore.client.errors import ClientError
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 
 PART_NAME = re.compile(r"\.objstore-[0-9a-f]{16}-[0-9A-Za-z]*\.part")
 _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC

@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 from objstore.runtime.net.listen import is_free
 
 FIRST, END = 61_000, 65_536

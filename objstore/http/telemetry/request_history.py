@@ -23,7 +23,7 @@ from pathlib import Path
 
 from objstore.http.telemetry.request_counts import BOUNDS_S, RequestCounts
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 
 MINUTES = 1440
 _MAGIC = b"objstore day 1\n\0"

@@ -35,8 +35,8 @@ from objstore.core.errors import DeviceUnavailable
 from objstore.runtime import green
 from objstore.runtime.disk import failed_drives, wake_stamps
 from objstore.runtime.disk.wake_stamps import AWAKE_S
-from objstore.runtime.disk.writes import write_all
 from objstore.runtime.host.thread_speed import thread_speed
+from objstore.runtime.host.writes import write_all
 
 TICK_S = 0.25
 TIMEOUT_S = 8.0

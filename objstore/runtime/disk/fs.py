@@ -22,8 +22,8 @@ from contextlib import AbstractContextManager, contextmanager
 
 from objstore.core.errors import LockTimeout
 from objstore.runtime.disk import presence
-from objstore.runtime.disk.writes import write_all
 from objstore.runtime.host.thread_speed import thread_speed
+from objstore.runtime.host.writes import write_all
 
 _LOCK_POLL_S = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05)
 _NO_ATTRIBUTE = frozenset({errno.ENODATA})

@@ -9,7 +9,7 @@ import ctypes
 import mmap
 import os
 
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 
 _RWF_NOWAIT = 8
 _HAS_READ_FLAGS = hasattr(os, "RWF_NOWAIT")

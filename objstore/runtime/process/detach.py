@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from objstore.runtime.disk.errors import unless_full
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 from objstore.runtime.process import current
 
 _EXIT = "\0exit "

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from objstore.runtime import green
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 from objstore.runtime.net.listen import BACKLOG, Address
 from objstore.runtime.process import current
 from objstore.runtime.process.idle import IDLE_RESOURCES

@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 
 SEGMENT_BYTES = 4 << 20
 SEGMENTS_KEPT = 16

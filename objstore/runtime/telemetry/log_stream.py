@@ -26,7 +26,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 from objstore.runtime.process import current
 from objstore.runtime.telemetry import logs
 from objstore.runtime.telemetry.recent_logs import copying_to

@@ -26,7 +26,7 @@ from pathlib import Path
 from objstore.runtime.concurrency import cohorts
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import NO_SPACE
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 from objstore.runtime.process.current import own_pid
 
 SIZE_LIMIT = 32 << 20

@@ -22,7 +22,7 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.middleware.monitoring.activity import losses
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
-from objstore.runtime.disk.writes import write_all
+from objstore.runtime.host.writes import write_all
 from objstore.runtime.telemetry.line_spool import SpoolCursor, SpoolPage
 from objstore.wire.audit_batch import audit_rows, packed_batches
 
