@@ -146,6 +146,11 @@ GROUPS = {
 }
 """The commands by task, in the order in which they are shown."""
 BY_NAME = {command.name: command for commands in GROUPS.values() for command in commands}
+CHANGING = (
+    "config", "drive", "engine", "limit", "node", "node address", "policy", "recovery-key", "ring", "site", "traffic",
+    "user",
+)  # fmt: skip
+"""The commands that may change the files in DIR/etc (changing.py)."""
 
 
 def command_in(words: list[str]) -> Command | None:

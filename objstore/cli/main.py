@@ -15,12 +15,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 from types import ModuleType
 from typing import NoReturn, TextIO
 
 from objstore import __version__
-from objstore.cli.commands import BY_NAME, GROUPS, Command, command_in
+from objstore.cli.commands import BY_NAME, CHANGING, GROUPS, Command, command_in
 from objstore.cli.conventions import parser_of, suggestion, take_json_option
 from objstore.cli.default_cluster import use_default_cluster
 from objstore.cli.environment import parse_with_variables
@@ -28,21 +27,16 @@ from objstore.cli.file_errors import described
 from objstore.cli.known_variables import unknown_variables
 from objstore.cli.minio import program as minio
 from objstore.cli.parsing import parse_arguments
-from objstore.cli.terminal import FAILED, INTERRUPTED, OK, USAGE, CommandError, JsonReport, Terminal, stop_writing
+from objstore.cli.terminal import INTERRUPTED, OK, USAGE, CommandError, JsonReport, Terminal, stop_writing
 from objstore.config.errors import EX_CONFIG, ConfigError
 from objstore.core.text_files import TextEncodingError
 
 # These are deferred, so that health checks start quickly.
-lazy from objstore.cli import recording
-lazy from objstore.cluster.directory import ClusterDirectory
-lazy from objstore.cluster.recovery.etc_files import NotCopied
-lazy from objstore.node.durable_changes import changes_on_drives
+lazy from objstore.cli import changing, recording
 
 COMMANDS = {name: command.summary for name, command in BY_NAME.items() if " " not in name}
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""
-_SUPERVISORS = frozenset({"up", "server"})
-"""Commands that keep the drives' copies of the configuration up to date by themselves."""
 _OF_OTHER_PROGRAMS = {"start": "up", "stop": "down", "list": "ls", "copy": "cp", "remove": "rm", "delete": "rm"}
 _OF_OTHER_PROGRAMS |= {"mb": "bucket create", "rb": "bucket remove", "presign": "temp-url", "help": "--help"}
 """The suggestions for words that are no typos."""
@@ -125,21 +119,9 @@ def _parse_and_run(command: Command, module: ModuleType, words: Sequence[str], t
             return run()
         action = f"{command.name} {vars(arguments).get('action', '')}".strip()
         swift_dir = recording.swift_dir_of_command(arguments, terminal.environ)
-        if swift_dir is not None and command.name not in _SUPERVISORS:
-            run = partial(_durably, run, swift_dir, terminal)
+        if swift_dir is not None and command.name in CHANGING:
+            run = partial(changing.run_change, run, swift_dir, terminal)
         return recording.recorded(run, swift_dir, action, recording.shown_arguments(parser, arguments), terminal)
-
-
-def _durably(run: Callable[[], int], swift_dir: Path, terminal: Terminal) -> int:
-    """Runs a command, and then waits until the drives have what it has changed in a cluster's directory."""
-    directory = ClusterDirectory(swift_dir.parent)
-    if directory.etc != swift_dir:
-        return run()
-    try:
-        with changes_on_drives(directory, terminal.report_problem):
-            return run()
-    except NotCopied as error:
-        raise CommandError(str(error), code=FAILED) from None
 
 
 def _run(module: ModuleType, arguments: argparse.Namespace, terminal: Terminal) -> int:

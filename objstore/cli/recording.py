@@ -44,7 +44,10 @@ def swift_dir_of_command(arguments: argparse.Namespace, environ: Mapping[str, st
         given = Path(default)
     if not isinstance(given, Path):
         return None
-    directory = ClusterDirectory.named(given)
+    try:
+        directory = ClusterDirectory.named(given)
+    except OSError:  # The command reports this, unless it has other drives.
+        return None
     return next((place for place in (directory.etc, directory.root) if _has_swift_conf(place)), None)
 
 

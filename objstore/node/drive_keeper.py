@@ -133,7 +133,7 @@ def copy_change(directory: ClusterDirectory) -> tuple[bool, list[str]]:
     """Copies DIR/etc as it is now. Returns False if the drives need it and none has it, and the problems."""
     try:
         nodes, record = node_places(directory), read_record(directory)
-        # Without a record, DIR/etc is a backup, which the next start will examine.
+        # Without a record, the directory has never been started, or DIR/etc is a backup. The next start decides.
         if record is None or not has_outside_drives(directory, nodes):
             return True, []
         if not lock.is_held(directory.run):

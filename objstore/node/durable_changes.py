@@ -11,9 +11,9 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.recovery.etc_files import GENERATION_FILE, EtcSignature, NotCopied, signature_of
+from objstore.cluster.recovery.etc_files import EtcSignature, NotCopied, signature_of
 from objstore.runtime.process import expendable
-from objstore.runtime.process.current import acting_as
+lazy from objstore.node.drive_keeper import copy_change  # Most commands change nothing.
 
 
 @contextmanager
@@ -35,14 +35,7 @@ def changes_on_drives(directory: ClusterDirectory, warn: Callable[[str], None]) 
 def _copy_if_changed(directory: ClusterDirectory, before: EtcSignature | None, warn: Callable[[str], None]) -> None:
     if before is None or _signature(directory) == before:
         return
-    from objstore.node.drive_keeper import copy_change  # It is deferred, because most commands change nothing.
-
-    try:
-        of_node = (directory.root / GENERATION_FILE).stat()
-    except OSError:  # The node has never run, so its first start makes the copies.
-        return
-    with acting_as(of_node):
-        is_safe, problems = expendable.result_of(partial(copy_change, directory))
+    is_safe, problems = expendable.result_of(partial(copy_change, directory))
     if not is_safe and directory.is_disposable:
         raise NotCopied(
             f"the change is in effect, but no drive has it, so a new container would undo it ({problems[0]}); "

@@ -295,3 +295,36 @@ def test_a_store_starts_although_one_drive_fails_every_call(container, tmp_path,
             code, output, _ = objstore("status", cluster)
             assert code != 0 and f"d{failing}" in output and "Input/output error" in output
             assert f"d{failing}" in "".join(objstore("doctor", cluster)[1:])
+
+
+@as_root
+@pytest.mark.long
+def test_the_commands_of_root_leave_the_store_to_its_user(container, public):
+    def as_root(*words):
+        done = subprocess.run([sys.executable, "-m", "objstore.cli.main", *words], capture_output=True, text=True)
+        assert done.returncode == 0 and "warning" not in done.stderr, done.stderr
+
+    words, cluster = ("server", public / "d{1...2}"), ("--cluster", public / "d1")
+    container.within, container.environ["HOME"] = AS_UNKNOWN_USER, str(public / "home")
+    with container.running(*words):
+        write_objects(container)
+        as_root("user", "add", "admin:bob", "--key", "the-key-of-bob", *cluster)
+        as_root("config", "set", "location=eu-test-1", *cluster)
+        as_root("recovery-key", "--new", *cluster)
+        until(lambda: container.client("admin:bob", "the-key-of-bob").get("/").status == 200, "the new user")
+    as_root("user", "rotate-tokens", *cluster)
+    assert [path for path in public.rglob("*") if path.lstat().st_uid != UNKNOWN_USER] == []
+    shutil.rmtree(public / "home")
+    with container.running(*words):
+        read_objects(container)
+
+
+@as_root
+@pytest.mark.long
+@pytest.mark.parametrize("command", ["status", "down"])
+def test_a_running_store_of_another_user_is_not_reported_as_stopped(public, command):
+    (public / "store").mkdir(mode=0o755)
+    with Cluster(public / "store", nodes=1, replicas=1):
+        words = [*AS_UNKNOWN_USER, sys.executable, "-m", "objstore.cli.main", command, public / "store"]
+        done = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_S)
+    assert done.returncode == 78 and "Permission denied; run this as its owner" in done.stderr

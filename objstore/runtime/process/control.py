@@ -12,6 +12,7 @@ instead. Any user can take or reach such a name, so each end checks the user of 
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import selectors
@@ -120,7 +121,10 @@ class ControlServer:
 
 
 def send_command(directory: Path, message: Message, timeout_s: float = 10.0) -> Message:
-    """Sends one message to the supervisor of a directory and returns its response. Raises NotRunning."""
+    """Sends one message to the supervisor of a directory and returns its response.
+
+    Raises NotRunning, or PermissionError if this user cannot find out whether it runs.
+    """
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as sock:
         sock.settimeout(timeout_s)
         try:
@@ -133,6 +137,8 @@ def send_command(directory: Path, message: Message, timeout_s: float = 10.0) -> 
                     raise NotRunning(f"{directory}: the supervisor closed the connection")
                 received += data
         except OSError as error:
+            if error.errno == errno.EACCES:
+                raise PermissionError(error.errno, error.strerror, str(directory)) from None
             raise NotRunning(
                 f"{directory}: no supervisor responds on {SOCKET_NAME} ({error.strerror or error})"
             ) from None
