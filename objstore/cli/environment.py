@@ -99,7 +99,7 @@ def value_of(environ: Mapping[str, str], name: str) -> str:
 
 def refuse_comment(text: str) -> None:
     """Raises ValueError if a variable has a comment. Docker and systemd leave those of their env files in the value."""
-    if mark := re.search(r"(?<=\s)[#;]|^[#;](?!\S)", text):
+    if mark := re.search(r"(?<=\s)[#;]|[#;](?=\s)|^[#;]$", text):
         raise ValueError(f"the {mark[0]} looks like the beginning of a comment; put comments on lines of their own")
 
 

@@ -9,6 +9,8 @@ import re
 _COMMENT = re.compile(r"(?m)(?:^|[ \t]+)[#;].*")
 _COMMENT_IN_GROUPS = re.compile(r"(?m)(?:^|[ \t]+)[#;].*|[#;](?:[ \t].*)?$")
 """Every word of a user's line can grant a right, so `.admin; was .reseller_admin` has a comment too."""
+_MARK_AFTER_WORD = re.compile(r"[#;]\s")
+_FREE_TEXTS = ("log_msg_template", "cross_domain_policy")
 _is_only_comment = re.compile(r"[#;](\s|\Z)").match
 _is_user = re.compile(r"user(64)?_.+_.").match
 _is_free_text_secret = re.compile(
@@ -32,6 +34,12 @@ def without_comment(key: str, value: str) -> str:
 def has_comment(key: str, value: str) -> bool:
     """Returns whether a value cannot be stored in an ini file, because a part of it would be read as a comment."""
     return without_comment(key, value) != value
+
+
+def may_have_comment(key: str, value: str) -> bool:
+    """Returns whether the value of one of our settings has a mark that only lacks the space before a comment."""
+    is_free_text = key.startswith("swift_hash_path_") or key in _FREE_TEXTS or _is_free_text_secret(key)
+    return not is_free_text and _MARK_AFTER_WORD.search(value) is not None
 
 
 def _after_words(count: int, comment: re.Pattern[str], value: str) -> str:

@@ -18,6 +18,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Literal, Self, TypeVar
 
+from objstore.config.comments import may_have_comment
+
 
 @dataclass(frozen=True, slots=True)
 class SettingProblem:
@@ -101,6 +103,8 @@ class Settings:
             if key in known:
                 kind: SettingType = known[key].metadata["kind"]
                 try:
+                    if may_have_comment(key, text):
+                        raise ValueError("a comment needs a space before its # or ;")
                     values[key] = kind.parse(text.strip())
                 except ValueError as error:
                     hint = "without quotation marks" if is_quoted(text) else _hint(error)

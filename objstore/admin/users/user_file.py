@@ -169,7 +169,8 @@ def parse_name(text: str) -> tuple[str, str]:
 
 
 def _check(user: NewUser) -> None:
-    if option_for(user.account, user.name) not in _accepted(user):
+    option = option_for(user.account, user.name)
+    if str(user) not in parse_users({option: "key"})[0]:
         raise UserError(
             f"{user}: names may not contain commas or control characters, and an account name may not contain a colon"
         )
@@ -178,12 +179,5 @@ def _check(user: NewUser) -> None:
     for group in user.groups:
         if len(group.split()) != 1 or "," in group:
             raise UserError(f"group {group!r}: a group name may not contain white space or commas")
-    if has_comment(option_for(user.account, user.name), user.value):
-        raise UserError("a group name may not begin or end with # or ;, and a key may not be just one of them")
-
-
-def _accepted(user: NewUser) -> dict[str, str]:
-    """Returns the user's line if tempauth would parse it back as the same user, and {} otherwise."""
-    option = option_for(user.account, user.name)
-    users, _ = parse_users({option: user.value})
-    return {option: user.value} if str(user) in users else {}
+    if has_comment(option, user.value) or parse_users({option: user.value})[1]:
+        raise UserError("a # or ; could be taken for a comment there; choose another key or group")

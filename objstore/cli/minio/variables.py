@@ -38,6 +38,8 @@ class MinioVariables:
         """
         path = _file(value_of(environ, _ENV_FILE))
         text = file_text(path, f"{_ENV_FILE} names {path}") if presence.exists(path) else ""
+        if path and not presence.exists(path):
+            warn(f"warning: {_ENV_FILE} names {path}, which does not exist")
         found, places = {}, {}
         for number, line in enumerate(text.split("\n"), 1):
             name, has_value, value = line.strip().removeprefix("export ").partition("=")

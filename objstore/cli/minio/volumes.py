@@ -67,7 +67,7 @@ def parse_volumes(words: Sequence[str]) -> MinioVolumes:
     kinds: set[tuple[str, int]] = set()
     for word in words:
         try:
-            refuse_comment(word[:1])  # systemd splits $MINIO_VOLUMES into arguments, with any comment.
+            refuse_comment(f" {word} ")  # systemd splits $MINIO_VOLUMES into arguments, with any comment.
             for text in expanded(word):
                 scheme, host, port, path = _parts(text)
                 if path in drives.setdefault(host, []):

@@ -235,7 +235,9 @@ def test_a_comment_after_any_other_value_in_the_env_file_is_ignored(tmp_path, na
     [
         ("server", {"MINIO_CONFIG_ENV_FILE": "env"}, "env, line 2"),
         ("server", {"MINIO_VOLUMES": "data # the big disk"}, "MINIO_VOLUMES"),
+        ("server", {"MINIO_VOLUMES": "data; the big disk"}, "MINIO_VOLUMES"),
         ("server data #big disk", {}, "'#big'"),
+        ("server data# big disk", {}, "'data#'"),
         ("server data", {"MINIO_DEFAULT_BUCKETS": "photos # not logs"}, "MINIO_DEFAULT_BUCKETS"),
         ("up store", {"OBJSTORE_DRIVES": "a,b # the big disks"}, "OBJSTORE_DRIVES"),
         ("up store", {"OBJSTORE_BUCKETS": "photos ; was site:public"}, "OBJSTORE_BUCKETS"),

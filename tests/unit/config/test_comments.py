@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from objstore.config.inifile import read_ini
+from objstore.config.server import ServerSettings
 from objstore.middleware.auth.tempauth.users import parse_users
 
 SAMPLES = sorted(
@@ -65,6 +66,7 @@ def test_values(pairs, lines, value):
         ("KEY staff# not .admin", "KEY", ("staff",)),
         ("KEY staff # and\n    .read:a ; not .admin", "KEY", ("staff", ".read:a")),
         ("#KEY;1 .admin # see https://wiki.example/v1/AUTH_other", "#KEY;1", (".admin",)),
+        ("KEY# .admin staff", "KEY#", (".admin", "staff")),
         ("KEY# c#2", "KEY#", ("c#2",)),
     ],
 )
@@ -72,3 +74,14 @@ def test_a_comment_grants_a_user_nothing(pairs, value, key, groups):
     users, problems = parse_users(pairs(f"user_admin_bob = {value}"))
     bob = users["admin:bob"]
     assert (bob.key, bob.groups, bob.storage_url, problems) == (key, groups, None, [])
+
+
+@pytest.mark.parametrize("value", ["KEY; was .admin", "KEY# no longer .admin", "KEY staff;was .reseller_admin"])
+def test_a_right_that_may_be_in_a_comment_is_refused(pairs, value):
+    users, (problem,) = parse_users(pairs(f"user_admin_bob = {value}"))
+    assert not users and "space before a comment" in problem.hint
+
+
+def test_a_setting_with_a_comment_that_lacks_its_space_is_refused(pairs):
+    _, (problem,) = ServerSettings.from_pairs(pairs("devices = /srv/node; the big disks"))
+    assert problem.key == "devices" and "needs a space" in problem.hint

@@ -15,7 +15,7 @@ import hashlib
 import hmac
 import logging
 import os
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -108,8 +108,20 @@ def _user(option: str, value: str) -> User:
         raise ValueError("the key is missing")
     urls = [word for word in words if "://" in word]
     groups = tuple(word for word in words if "://" not in word)
+    if _may_be_in_comment(key, groups):
+        raise ValueError("a right follows a # or ;, so put a space before a comment, or the rights first")
     binding = hmac.new(key.encode(), f"objstore token of {account}:{name}".encode(), hashlib.sha256).hexdigest()[:32]
     return User(account, name, key, groups, urls[0] if urls else None, binding)
+
+
+def _may_be_in_comment(key: str, groups: Sequence[str]) -> bool:
+    """Returns whether a right may be part of a comment without a space, as in `KEY; was .admin` or `a;was .admin`."""
+    is_in_doubt = False
+    for group in groups:
+        if group.startswith(".") and is_in_doubt:
+            return True
+        is_in_doubt |= "#" in group or ";" in group or (key.endswith(("#", ";")) and not group.startswith("."))
+    return False
 
 
 def _names(option: str) -> tuple[str, str]:
