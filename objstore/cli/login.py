@@ -102,7 +102,7 @@ def _directory_login(directory: ClusterDirectory, arguments: argparse.Namespace)
     """Returns a login with the user's key from the cluster's own configuration, which the caller must be able to
     read."""
     if not directory.exists:
-        raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
+        raise CommandError(directory.describe_absence())
     if not directory.has_proxy:
         raise CommandError(f"{directory.root}: this node has no proxy; give --auth, --user and --key", code=USAGE)
     settings = _proxy_settings(directory.proxy_conf)

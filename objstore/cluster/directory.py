@@ -34,6 +34,8 @@ DEVICE = "d1"
 MEMBERS_FILE = "cluster.json"
 ON_DRIVE = ".objstore"
 """The name of the directory that `objstore server` keeps on a drive, or of a link to it."""
+KEY_ON_DRIVE = f"{ON_DRIVE}-key"
+"""The file from which `objstore server` restores a directory that is on none of its drives."""
 _TEMPORARY_PREFIX = "objstore-of-user-"
 
 
@@ -102,6 +104,17 @@ class ClusterDirectory:
     @property
     def exists(self) -> bool:
         return presence.is_dir(self.etc)
+
+    @property
+    def is_drive(self) -> bool:
+        """Whether the path is a drive of `objstore server`, whose directory is gone until its next start."""
+        return presence.exists(self.root / KEY_ON_DRIVE)
+
+    def describe_absence(self) -> str:
+        """Returns the message for a directory that has no cluster."""
+        if self.is_drive:
+            return f"{self.root}: is a drive of a stopped store; start that with objstore server and all its drives"
+        return f"{self.root}: no cluster here; create one with: objstore up {self.root}"
 
     @property
     def is_disposable(self) -> bool:

@@ -59,6 +59,9 @@ def test_generated_keys_outlast_a_container(container, tmp_path):
     with container.running("server", tmp_path / "d{1...4}", **UNSET):
         generated = keys_of(tmp_path / "d1", "admin:owner")
     new_container(tmp_path)
+    for command in ("up", "init", "env"):
+        code, _, error = objstore(command, tmp_path / "d1")
+        assert code == 78 and "is a drive of a stopped store" in error
     with container.running("server", tmp_path / "d{1...4}", **UNSET):
         assert container.client(*generated).get("/").status == 200
 

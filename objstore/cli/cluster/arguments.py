@@ -142,7 +142,7 @@ def existing_directory(arguments: argparse.Namespace) -> ClusterDirectory:
         )
     directory = directory_of(arguments)
     if not directory.exists:
-        raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
+        raise CommandError(directory.describe_absence())
     return directory
 
 

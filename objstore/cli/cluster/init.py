@@ -158,6 +158,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if directory.exists:
         terminal.say(f"{directory.root}: already contains a cluster; nothing was changed")
         return OK
+    if directory.is_drive:
+        raise CommandError(directory.describe_absence())
     if arguments.zone and not arguments.drives:
         raise CommandError(
             "--zone and --drives must be used together: they create a node that others can join", code=USAGE

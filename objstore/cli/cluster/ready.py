@@ -97,7 +97,7 @@ def _directory_problem(path: Path, probe: str) -> str:
     """Returns the reason why the directory's node is not ready, or ""."""
     directory = ClusterDirectory.named(path)
     if not directory.exists:
-        return f"{directory.root}: no cluster here; create one with: objstore up {directory.root}"
+        return directory.describe_absence()
     if not directory.has_proxy:
         return _supervisor_problem(directory)
     try:

@@ -132,6 +132,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declarat
 
 def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declaration | None) -> int:
     directory = directory_or_default(arguments, terminal.environ)
+    if not directory.exists and directory.is_drive:
+        raise CommandError(directory.describe_absence())
     lone_secret = owner_key.lone_secret(terminal.environ)
     pair = None if lone_secret else owner_key.chosen_pair(terminal.environ)
     is_restored = False
@@ -420,8 +422,8 @@ def _check_writable(directory: ClusterDirectory) -> None:
     try:
         if not is_exhausted(directory.root):  # A cluster serves reads without writing to its directory.
             check_directory(directory.root, Fs(), ESSENTIAL)
-        directory.log.mkdir(mode=0o700, exist_ok=True)
-        directory.run.mkdir(mode=0o700, exist_ok=True)
+        for folder in (directory.log, directory.run, directory.root / "cache"):
+            folder.mkdir(mode=0o700, exist_ok=True)
     except InitError as error:
         raise CommandError(str(error)) from None
     except OSError as error:

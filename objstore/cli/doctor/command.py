@@ -87,7 +87,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     else:
         directory = directory_of(arguments)
         if not directory.exists:
-            raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
+            raise CommandError(directory.describe_absence())
         findings, allowed, clock = examine_directory(directory)
         etc, rsync, root = directory.etc, admitted_to_rsync(directory), directory
     public, now = _public_servers(etc), datetime.now(UTC)

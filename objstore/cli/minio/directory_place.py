@@ -23,7 +23,7 @@ from pathlib import Path
 
 from objstore.cli.environment import option_value
 from objstore.cli.terminal import CommandError
-from objstore.cluster.directory import ON_DRIVE, ClusterDirectory, is_squatted, temporary_state_folder
+from objstore.cluster.directory import KEY_ON_DRIVE, ON_DRIVE, ClusterDirectory, is_squatted, temporary_state_folder
 from objstore.cluster.recovery.drive_places import node_places
 from objstore.cluster.recovery.recovery_key import create_recovery_key, read_recovery_key
 from objstore.cluster.recovery.sealed_copy import read_copy
@@ -36,7 +36,6 @@ from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.disk.secret_modes import restrict_to_owner
 from objstore.wire.identity import cluster_id
 
-_KEY_FILE = f"{ON_DRIVE}-key"
 _KEY_LINE = re.compile(rf"({re.escape(ON_DRIVE)}-[0-9a-f]{{16}}) (\S{{1,100}})\n")
 
 
@@ -56,8 +55,8 @@ class DirectoryPlace:
         for drive in _drives_in_use(directory):
             with suppress(OSError):  # A failed or full drive must not prevent the start.
                 if _read_key(drive) != (directory.root.name, key):
-                    Fs().replace_file(str(drive / _KEY_FILE), f"{directory.root.name} {key}\n".encode(), 0o600)
-                if text := restrict_to_owner(drive / _KEY_FILE)[1]:
+                    Fs().replace_file(str(drive / KEY_ON_DRIVE), f"{directory.root.name} {key}\n".encode(), 0o600)
+                if text := restrict_to_owner(drive / KEY_ON_DRIVE)[1]:
                     warn(f"warning: {text}")
                 publish(directory, drive)
 
@@ -145,7 +144,7 @@ def _off_drives(drives: Sequence[Path], environ: Mapping[str, str]) -> Path:
 
 
 def _read_key(drive: Path) -> tuple[str, str] | None:
-    with suppress(OSError), open(drive / _KEY_FILE, encoding="ascii", errors="replace") as file:
+    with suppress(OSError), open(drive / KEY_ON_DRIVE, encoding="ascii", errors="replace") as file:
         if found := _KEY_LINE.fullmatch(file.read(200)):
             return found[1], found[2]
     return None
