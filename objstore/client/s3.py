@@ -199,6 +199,14 @@ def response_document(body: bytes, root: str) -> Element:
         raise ClientError(f"the cluster's response is not a valid {root} document") from None
 
 
+def refusal_in(path: str, response: ApiResponse) -> ClientError:
+    """Returns the error of an S3 operation that was sent with a token. A standby site refuses it in plain text."""
+    fields = _error_fields(response.body)
+    if fields is None:
+        return RequestRefused(f"{path}: {response.body.decode(errors='replace')[:500]}", response.status)
+    return refusal_of(path, response.status, *fields)
+
+
 def _refusal(path: str, response: ApiResponse | StreamingResponse) -> S3Refused:
     fields = _error_fields(response.body)
     if fields is None:

@@ -45,6 +45,7 @@ class VersionFormat(NamedTuple):
     delete: Operation
     post_with_locks: Operation
     delete_with_locks: Operation
+    check_version_removal: Callable[[ObjectStore, ObjectRequest], None]
     list_objects: Operation
     list_versions: Operation
     bucket_history: type[BucketHistory]
@@ -60,6 +61,7 @@ _NATIVE = VersionFormat(
     delete=requests.delete,
     post_with_locks=requests.post,
     delete_with_locks=requests.delete,
+    check_version_removal=requests.check_removal,
     list_objects=listing.of_objects,
     list_versions=listing.of_versions,
     bucket_history=EntryHistory,
@@ -74,6 +76,7 @@ _SWIFT = VersionFormat(
     delete=deletions.delete,
     post_with_locks=locked.post,
     delete_with_locks=locked.delete,
+    check_version_removal=deletions.check_removal,
     list_objects=listings.of_objects,
     list_versions=listings.of_versions,
     bucket_history=BucketHistory,

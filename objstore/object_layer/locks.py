@@ -62,7 +62,7 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
 def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     require(write_denial(request))
     if requested_locks.changes_lock(request):
-        _note_bypass(request)
+        note_bypass(request)
     elif not request.is_s3:
         requested_locks.check_swift_headers(request)
     return format_of(request.info).post_with_locks(store, request)
@@ -70,11 +70,11 @@ def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
 
 def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     if request.version_id:
-        _note_bypass(request)
+        note_bypass(request)
     return format_of(request.info).delete_with_locks(store, request)
 
 
-def _note_bypass(request: ObjectRequest) -> None:
+def note_bypass(request: ObjectRequest) -> None:
     """Grants the bypass of governance mode. A client without the permission is treated as if it had not asked."""
     if requested_locks.asks_for_bypass(request) and permits(request, BYPASS_ACTION):
         request.add_terms(WriteTerms(bypasses_governance=True))

@@ -52,6 +52,7 @@ from objstore.object_layer import (
     locks,
     optional_events,
     past,
+    removal_checks,
     restore_plans,
     restore_terms,
 )
@@ -107,6 +108,10 @@ class ObjectService:
     def delete(self, request: ObjectRequest) -> SubResponse:
         versioned = format_of(request.info).delete
         return self.change(request, lambda: self._run(request, locks.delete, versioned, legacy.delete))
+
+    def check_delete(self, request: ObjectRequest) -> SubResponse:
+        """Responds to a DELETE with its refusal or with removal_checks.WOULD_SUCCEED, and changes nothing."""
+        return responding(removal_checks.check, self.store, request)
 
     def expire(self, request: ObjectRequest, order: Order) -> SubResponse:
         """Executes a lifecycle rule's DELETE. `order` is the tombstone's, unless a delete marker determines that."""

@@ -311,6 +311,7 @@ def _shown_name(name: str) -> str:
 @reads(S3Settings)
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], WSGIApp]:
     settings = settings_for(S3Settings, global_conf, local_conf)
+    capabilities.register("removal_check")
     if not settings.enabled:
         return lambda app: SwiftTags(SwiftSubresources(app, settings), settings)
     swift_dir = swift_dir_of(global_conf)

@@ -139,7 +139,7 @@ def test_an_earlier_version_in_compliance_mode_stays_and_so_does_its_bucket(owne
     owner.ticks("Also delete versions that are retained in governance mode")
     owner.types("Type or paste its name to confirm", "kept")
     owner.presses("Delete")
-    owner.sees("The bucket was not deleted, because a version of o remains.")
+    owner.sees("Nothing was deleted, because a version of 'o' cannot be deleted.")
     assert ask("GET", "/kept/o")[2] == b"first" and owner.complaints() == []
 
 
@@ -150,8 +150,8 @@ def test_deleting_a_bucket_bypasses_governance_only_on_request(owner, ask):
     owner.presses("Delete governed")
     owner.types("Type or paste its name to confirm", "governed")
     owner.presses("Delete")
-    owner.sees("a version of o remains")
-    assert "governance" in owner.page().partition("remains")[2].lower()
+    owner.sees("Nothing was deleted")
+    assert "governance" in owner.page().partition("Nothing was deleted")[2].lower()
     assert ask("GET", "/governed/o")[2] == b"x"
     owner.ticks("Also delete versions that are retained in governance mode")
     owner.presses("Delete")

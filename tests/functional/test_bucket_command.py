@@ -151,7 +151,7 @@ def test_remove_deletes_contents_only_when_forced_and_confirmed(commands, s3, bu
     code, _, error = commands("bucket", "remove", bucket)
     assert code == 1 and f"objstore bucket remove {bucket} --force" in error
     assert commands("bucket", "remove", bucket, "--force")[0] == 2
-    assert json.loads(commands.ok("bucket", "remove", bucket, "--force", "--yes", "--json"))["deleted"] == 3
+    assert json.loads(commands.ok("bucket", "remove", bucket, "--force", "--yes", "--json"))["deleted"] == 2
     assert s3("HEAD", f"/{bucket}")[0] == 404
 
 
@@ -202,11 +202,25 @@ def partly_protected(commands, s3, bucket, tmp_path):
     commands("rm", "-r", "--yes", bucket)
 
 
+def test_a_recursive_deletion_that_would_be_refused_deletes_nothing(commands, s3, partly_protected):
+    for words in (("rm", "-r"), ("bucket", "remove", "--force")):
+        code, _, error = commands(*words, "--yes", partly_protected)
+        assert code == 1 and "Nothing was deleted, because 'keep/0' cannot be deleted" in error
+        assert "s3:DeleteObject" in error
+    assert s3("GET", f"/{partly_protected}")[-1].count(b"<Key>") == 25
+
+
 def test_rm_counts_objects_and_neither_requests_nor_segments(commands, partly_protected):
-    code, output, error = commands("rm", "-r", "--yes", partly_protected)
-    assert (code, output) == (1, "10 deleted, 15 failed\n")
-    named = {line.split(": ")[1] for line in error.splitlines()}
-    assert named == {f"s3://{partly_protected}/keep/{number}" for number in range(15)}
+    code, output, _ = commands("rm", "-r", "--yes", f"{partly_protected}/keep", f"{partly_protected}/other")
+    assert (code, output) == (1, "10 deleted, 1 failed\n")
+
+
+def test_rm_leaves_a_bucket_with_a_trash_as_it_is(commands, s3, bucket):
+    commands.ok("bucket", "set", bucket, "--trash", "7d")
+    assert s3("PUT", f"/{bucket}/o")[0] == 200
+    code, _, error = commands("rm", "-r", "--yes", bucket)
+    assert code == 1 and "its trash would keep" in error and f"objstore bucket remove {bucket} --force" in error
+    assert s3("GET", f"/{bucket}/o")[0] == 200
 
 
 def test_rm_continues_after_an_object_that_is_refused(commands, partly_protected):
@@ -214,8 +228,6 @@ def test_rm_continues_after_an_object_that_is_refused(commands, partly_protected
     assert commands("rm", *names)[:2] == (1, "2 deleted, 2 failed\n")
 
 
-def test_bucket_remove_and_cp_count_each_object(commands, partly_protected, tmp_path):
+def test_cp_counts_each_object(commands, partly_protected, tmp_path):
     code, output, _ = commands("cp", "-r", "--force", tmp_path, f"objstore:{partly_protected}")
     assert code == 1 and output.startswith("10 copied") and output.endswith(", 15 failed\n")
-    code, _, error = commands("bucket", "remove", partly_protected, "--force", "--yes")
-    assert code == 1 and "10 deleted, 15 failed" in error

@@ -183,13 +183,15 @@ def _list(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> in
 
 def _remove(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
     bucket = arguments.bucket
-    _headers(s3, bucket)
-    deleted = _delete_contents(s3, arguments, terminal) if arguments.force else 0
+    has_versions = "x-versions-enabled" in _headers(s3, bucket)
+    deleted = _delete_contents(s3, arguments, terminal, has_versions=has_versions) if arguments.force else 0
     try:
         s3.request("DELETE", bucket)
     except S3Refused as error:
         if error.code != "BucketNotEmpty":
             raise
+        if arguments.force:
+            raise CommandError(printable(f"{error}; {deleted} deleted before that"), code=FAILED) from None
         advice = f"to delete its objects and their versions too, run: objstore bucket remove {bucket} --force"
         raise CommandError(printable(f"the bucket {bucket} is not empty; {advice}"), code=FAILED) from None
     result = {"name": bucket, "deleted": deleted}
@@ -203,7 +205,7 @@ def _remove(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> 
     return OK
 
 
-def _delete_contents(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _delete_contents(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal, *, has_versions: bool) -> int:
     """Empties the bucket after confirmation, and returns the number of deletions."""
     shown = printable(arguments.bucket)
     if not arguments.yes:
@@ -212,7 +214,7 @@ def _delete_contents(s3: S3Client, arguments: argparse.Namespace, terminal: Term
         if not terminal.confirm(f"delete the bucket {shown}, with all its objects and their versions?"):
             raise CommandError("nothing was deleted", code=FAILED)
     deleted, errors = 0, []
-    for result in empty_bucket(s3, arguments.bucket):
+    for result in empty_bucket(s3, arguments.bucket, has_versions=has_versions):
         if result.kind is JobStatus.FAILED:
             errors.append(printable(result.why))
         else:

@@ -16,6 +16,8 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account, ListingEntry
 from objstore.client.errors import RequestRefused
 from objstore.client.location import RemoteLocation, for_programs
+from objstore.client.removal_check import check_removal
+from objstore.client.s3 import S3Refused
 from objstore.client.transfer.object_info import container_headers
 from objstore.client.transfer.removal import Removed, Remover, remove_container
 from objstore.client.transfer.workers import JobStatus, TransferJob, TransferProgress, Workers
@@ -26,6 +28,7 @@ example:
   objstore rm -r s3://photos/2026                 delete everything below photos/2026/, after confirmation
   objstore rm -r --yes s3://photos                delete a bucket and its contents
 
+With -r, nothing is deleted if a part would be refused. A bucket that keeps versions needs bucket remove --force.
 Segments are kept with --keep-segments, and in a versioned bucket, because old versions may still be read.
 Exit codes: 0 everything was deleted; 1 some objects could not be deleted, or nothing was found.
 """
@@ -128,11 +131,27 @@ def _remove_tree(
         return
     if not arguments.yes:
         _confirm(where, terminal)
+    if refusal := _refusal(account, where, first):
+        tally.add(0, [(str(where), refusal)])
+        return
     earlier_errors = len(tally.errors)
     _run(account, remover.jobs(where.container, itertools.chain([first] if first else [], rows)), terminal, tally)
     if not where.name and len(tally.errors) == earlier_errors:
         remove_container(account, where.container)
         _remove_if_empty(account, where.segments_container)
+
+
+def _refusal(account: Account, where: RemoteLocation, first: ListingEntry | None) -> str:
+    """Returns why a part of a recursive deletion would be refused, or ""."""
+    keys = [where.name] if first is not None and first.name == where.name else []
+    try:
+        check_removal(account, where.container, where.below, keys=keys)
+    except RequestRefused as error:
+        why = str(error).removeprefix(f"{where.container}: ")
+        if isinstance(error, S3Refused) and error.code == "BucketNotEmpty":
+            why += f"; to delete a bucket with all its versions, use: objstore bucket remove {where.container} --force"
+        return why
+    return ""
 
 
 def _remove_if_empty(account: Account, container: str) -> None:

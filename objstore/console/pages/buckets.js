@@ -5,7 +5,7 @@ import { aws, isS3Name, objstore, quoted } from "./commands.js";
 import { commandNote, confirmRemoval, openForm, unlessEntered } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
 import { addressOf } from "./objects.js";
-import { removeContainer, removeLockableVersions } from "./removal.js";
+import { removeBucket } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
 import { RowList } from "./row_list.js";
 import { checkField } from "./settings/fields.js";
@@ -92,19 +92,17 @@ export function bucketsView(account) {
         const [[first], summary] = await Promise.all([account.allVersions(row.name), account.summary(row.name)]);
         const mayBeLocked = first !== undefined && summary.has_object_lock;
         const bypass = checkField("Also delete versions that are retained in governance mode");
-        const lockNote = element("p", { class: "doubtful" }, "The bucket has object lock. The deletion stops at a protected version, and the versions that were deleted before it are lost.");
+        const lockNote = element("p", { class: "doubtful" }, "The bucket has object lock. If a version is protected, nothing is deleted.");
         confirmRemoval({
             title: "Delete this bucket?",
             name: row.name,
             explanation: first ? "All its objects, including earlier versions and the trash, will be permanently deleted." : "The bucket is empty.",
             holdsSomething: first !== undefined,
             fields: mayBeLocked ? [lockNote, bypass.node] : [],
-            command: [...aws(account, row.name, "s3", "rb", "--force", `s3://${row.name}`), ...objstore(account, "rm", "-r", `s3://${row.name}`)],
+            command: objstore(account, "bucket", "remove", row.name, "--force"),
             async run(say) {
-                if (mayBeLocked) {
-                    await removeLockableVersions(account, row.name, bypass.isOn(), (count) => say(`${countText(count, "version")} deleted …`));
-                }
-                await removeContainer(account, row.name, (count) => say(`${countText(count, "object")} deleted …`));
+                say("Checking that everything can be deleted …");
+                await removeBucket(account, row.name, bypass.isOn(), (count) => say(`${countText(count, "item")} deleted …`));
                 list.drop(row);
             },
         });

@@ -10,7 +10,7 @@ import { element, icon, iconButton, nameOf, revealButton, searchField } from "./
 import { downloadArchive, downloadObject } from "./downloads.js";
 import { earlierState } from "./earlier_state.js";
 import { openObject } from "./object_dialog.js";
-import { removalEffect, removeBelow, removeObjects } from "./removal.js";
+import { checkRemoval, removalEffect, removeBelow, removeObjects } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
 import { RowList } from "./row_list.js";
 import { orIfAbsent, s3Request } from "./s3.js";
@@ -206,6 +206,7 @@ export function objectsView(account, uploads, container, folder) {
             holdsSomething: true,
             command: [...aws(account, container, "s3", "rm", "--recursive", `s3://${container}/${row.subdir}`), ...objstore(account, "rm", "-r", `s3://${container}/${row.subdir}`)],
             async run(say) {
+                await checkRemoval(account, container, { prefix: row.subdir });
                 await removeBelow(account, container, row.subdir, (count) => say(`${countText(count, "object")} deleted …`));
                 list.drop(row);
             },
@@ -224,6 +225,12 @@ export function objectsView(account, uploads, container, folder) {
             holdsSomething: rows.length > 1 || folders.length > 0,
             prompt: "Type “delete” to confirm",
             async run(say) {
+                for (let at = 0; at < objects.length; at += PAGE_ROWS) {
+                    await checkRemoval(account, container, { keys: objects.slice(at, at + PAGE_ROWS).map(keyOf) });
+                }
+                for (const { subdir } of folders) {
+                    await checkRemoval(account, container, { prefix: subdir });
+                }
                 try {
                     for (let at = 0; at < objects.length; at += PAGE_ROWS) {
                         await removeObjects(account, container, objects.slice(at, at + PAGE_ROWS));

@@ -88,18 +88,47 @@ export async function removeBelow(account, container, prefix, progress) {
 }
 
 /**
- * Deletes a container and all its objects, including earlier versions.
+ * Throws the cause if the cluster would refuse a part of a deletion. The commands ask the same before they delete.
  *
  * @param {Account} account
- * @param {string} container
- * @param {(count: number) => void} progress called with the number of objects deleted so far
+ * @param {string} bucket
+ * @param {{bucket?: boolean, versions?: boolean, keys?: string[], prefix?: string}} wanted as in doc/formats/console.md
+ * @param {boolean} [bypasses] whether the deletion bypasses governance retention
  */
-export async function removeContainer(account, container, progress) {
-    await removeBelow(account, container, "", progress);
+export async function checkRemoval(account, bucket, wanted, bypasses = false) {
+    let marker = "";
+    do {
+        const { text } = await s3Request(account, "PUT", bucket, "removalCheck", { body: JSON.stringify({ ...wanted, marker }), headers: bypasses ? BYPASS : {} });
+        marker = JSON.parse(text).marker;
+    } while (marker);
+}
+
+/**
+ * Deletes a bucket with all its versions, or nothing if a part of that would be refused. It adds no delete markers, so
+ * an interrupted deletion hides none of the objects that remain.
+ *
+ * @param {Account} account
+ * @param {string} bucket
+ * @param {boolean} bypasses whether to bypass governance retention
+ * @param {(count: number) => void} progress called with the number of objects and versions deleted so far
+ */
+export async function removeBucket(account, bucket, bypasses, progress) {
+    await checkRemoval(account, bucket, { bucket: true, versions: true, prefix: "" }, bypasses);
+    const { has_versions: hasVersions, has_object_lock: hasLock } = await account.summary(bucket);
+    let count = 0;
+    if (!hasVersions) {
+        await removeBelow(account, bucket, "", (done) => progress((count = done)));
+    }
     for (let attempt = 1; ; attempt++) {
-        await forEachVersion(account, container, (row) => removeVersion(account, container, row));
+        await forEachVersion(account, bucket, async (row) => {
+            const deletion = (row.slo_etag && !hasLock) || !hasVersions ? removeVersion(account, bucket, row) : deleteVersion(account, bucket, row, bypasses);
+            await deletion.catch((/** @type {RequestError} */ error) => {
+                throw new RequestError(`The deletion has stopped at ${row.name}, after ${countText(count, "other item")}. ${error.message}`, error.status);
+            });
+            progress(++count);
+        });
         try {
-            await account.ask("DELETE", container);
+            await account.ask("DELETE", bucket);
             return;
         } catch (error) {
             // Deleted objects may remain in the listing briefly.
@@ -112,25 +141,6 @@ export async function removeContainer(account, container, progress) {
         }
         await pause(PAUSE_MS);
     }
-}
-
-/**
- * Deletes the versions of a bucket with object lock, and stops at the first protected one. It adds no delete markers,
- * which would hide the objects that must stay.
- *
- * @param {Account} account
- * @param {string} bucket
- * @param {boolean} bypasses whether to bypass governance retention
- * @param {(count: number) => void} progress called with the number of versions deleted so far
- */
-export async function removeLockableVersions(account, bucket, bypasses, progress) {
-    let count = 0;
-    await forEachVersion(account, bucket, async (row) => {
-        await deleteVersion(account, bucket, row, bypasses).catch((/** @type {RequestError} */ error) => {
-            throw new RequestError(`The bucket was not deleted, because a version of ${row.name} remains. ${error.message}`, error.status);
-        });
-        progress(++count);
-    });
 }
 
 /**
@@ -170,6 +180,8 @@ async function forEachVersion(account, container, act) {
 }
 
 /**
+ * Deletes a version with its segments.
+ *
  * @param {Account} account
  * @param {string} container
  * @param {VersionRow} row

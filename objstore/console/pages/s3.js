@@ -61,7 +61,7 @@ export async function xmlRequest(account, method, url, body, headers = {}) {
         await account.checkSession(); // S3 reports an ended session as AccessDenied.
     }
     const field = (/** @type {string} */ name) => xml?.querySelector(name)?.textContent ?? "";
-    const message = field("Detail") || field("Message");
+    const message = field("Detail") || field("Message") || (request.getResponseHeader("content-type")?.startsWith("text/plain") ? text.slice(0, 300) : "");
     throw new S3Error(message || (status ? meaningOf(status) : "The connection was lost."), status, field("Code"));
 }
 

@@ -175,7 +175,7 @@ class _Page:
     def _row(self, entry: ListedEntry, is_latest: bool, is_position_taken: bool) -> Row:
         row = entry.client_row()
         pop_version_parameters(row)
-        row["is_latest"] = is_latest and (self._is_s3 or entry.is_shown or entry.is_marker)
+        row["is_latest"] = is_latest and (entry.is_shown or entry.is_marker)
         row["version_id"] = entry.id
         if entry.is_null and not is_position_taken:
             if self._is_s3:

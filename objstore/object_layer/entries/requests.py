@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from functools import partial
 
+from objstore.authz.removal import expected_refusal
 from objstore.consistency.conflicts import (
     REREADS,
 )
@@ -157,6 +158,13 @@ def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     terms = WriteTerms(entry=EntryTerms(is_version=True) if needs_marker else _LEAVES_KEY_ABSENT)
     response = store.execute(request.without_id().with_terms(terms))
     return _for_swift(response, request, NULL) if request.version_id else response
+
+
+def check_removal(store: ObjectStore, request: ObjectRequest) -> None:
+    """Raises OperationRefused if the proxy would refuse to remove the version that the request names."""
+    key, at = KeyEntries.of(store, request), parse_id(request.version_id)
+    removal = _of_null(key, request, _OF_ANY_ENTRY) if at is None else request.for_name(key.name_of(at), _OF_ANY_ENTRY)
+    require(owner_denial(removal) or expected_refusal(removal.environ))
 
 
 def _add_marker(key: KeyEntries, request: ObjectRequest) -> SubResponse:

@@ -126,9 +126,14 @@ def _delete_name(key: KeyVersions, request: ObjectRequest) -> SubResponse:
     return key.store.forward(environ)
 
 
-def _delete_s3_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:
+def check_removal(store: ObjectStore, request: ObjectRequest) -> None:
+    """Raises OperationRefused if the removal of the version that an S3 request names would be refused."""
+    _checked_version(KeyVersions(store, request.environ, request.path), request)
+
+
+def _checked_version(key: KeyVersions, request: ObjectRequest) -> tuple[Timestamp, bool]:
+    """Returns the result of KeyVersions.locate() for a version that may be removed. Raises OperationRefused."""
     at, is_plain = key.locate(request.version_id, request.info.write_acl)
-    # The removal check runs here too, because the previous version is made current before the DELETE is sent.
     if is_plain:
         request.authorize()
         names = key.path.account or "", key.path.container or "", key.path.obj or ""
@@ -136,7 +141,13 @@ def _delete_s3_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:
             raise OperationRefused(kept)
     elif (denied := _deletion_refusal(key, at)) is not None:
         raise OperationRefused(denied)
-    elif request.is_expiry:
+    return at, is_plain
+
+
+def _delete_s3_version(key: KeyVersions, request: ObjectRequest) -> SubResponse:
+    # The removal check runs here too, because the previous version is made current before the DELETE is sent.
+    at, is_plain = _checked_version(key, request)
+    if request.is_expiry and not is_plain:
         return _delete_noncurrent(key, at)
     version = None if is_plain else key.stored(at)
     revives = version is not None

@@ -1,15 +1,17 @@
 """Forced deletions, which `mc rm --force --purge` requests: all versions of a key, of a folder, or of a bucket.
 
-A purge lists the versions and deletes each with DeleteObject, so it needs the permissions for both. It stops at the
-first refusal. The current version of a key is deleted last, so an interrupted purge never makes an older one current.
+A purge lists the versions and deletes each with DeleteObject, so it needs the permissions for both. It first checks all
+these deletions, and deletes nothing if one would be refused. The current version of a key is deleted last, so an
+interrupted purge never makes an older one current.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import groupby
 from operator import itemgetter
+from typing import NamedTuple
 
 from objstore.authz.operation import GrantedBy, Permission
 from objstore.authz.policy.minio_actions import FORCE_DELETE, MINIO_ACTION
@@ -24,6 +26,7 @@ from objstore.s3.auth import signature_v4
 from objstore.s3.call import S3Call
 from objstore.s3.minio_extensions.steps import recorded, step
 from objstore.s3.operations import buckets, deletions, versions
+from objstore.s3.operations.removal_check import RemovalForecast
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 
 HEADER = "x-minio-force-delete"
@@ -31,6 +34,8 @@ VERSIONS_MAX = ITEMS_MAX
 """The most versions that one request deletes, so that its record names them all."""
 DURATION_S_MAX = 45.0
 """A request ends before its client times out, so that the retry does not run beside it."""
+CHECK_S_MAX = 35.0
+"""The part of that time which the check may take. A retry would have to repeat it, so it cannot be continued."""
 _CONDITIONS = (
     "if-match",
     "if-none-match",
@@ -42,28 +47,36 @@ _NOT_DENIED = Permission("s3:DeleteObject", GrantedBy.DEFAULT)
 """A purge also removes the object itself, which a Deny of this action is meant to prevent."""
 
 
+class _Selection(NamedTuple):
+    """The keys with a prefix except `spared`, or with `is_exact` only the key that equals it."""
+
+    prefix: str
+    is_exact: bool = False
+    spared: str = ""
+
+
 def purge_key(call: S3Call) -> Response:
     """Deletes the key and the keys in the folder of that name. As on MinIO, only KEY/ deletes the folder's marker."""
     _check_request(call)
-    key, purge = call.key, _Purge(call)
+    key = call.key
     if key.endswith("/"):
-        purge.run(key)
+        _Purge(call).run(_Selection(key))
     else:
-        purge.run(key, is_exact=True)
-        purge.run(f"{key}/", spared=f"{key}/")
+        _Purge(call).run(_Selection(key, is_exact=True), _Selection(f"{key}/", spared=f"{key}/"))
     return Response(HTTPStatus.NO_CONTENT)
 
 
 def purge_bucket(call: S3Call) -> Response:
-    """Deletes a bucket with its contents. The first attempt shows whether the client may delete the bucket at all."""
+    """Deletes a bucket with its contents. An empty one needs no permission to list its versions."""
     _check_request(call)
     amend(call.environ, {MINIO_ACTION: (FORCE_DELETE,)})
+    RemovalForecast(call).check_bucket(call)
     try:
         return buckets.delete(call)
     except S3Error as error:
         if error.code != "BucketNotEmpty":
             raise
-    _Purge(call).run("")
+    _Purge(call).run(_Selection(""))
     return buckets.delete(call)
 
 
@@ -97,12 +110,14 @@ class _Purge:
     def __init__(self, call: S3Call) -> None:
         self._call = call
         self._count = self._deleted_count = 0
-        self._deadline_s = time.monotonic() + DURATION_S_MAX
+        self._began_s = time.monotonic()
 
-    def run(self, prefix: str, *, is_exact: bool = False, spared: str = "") -> None:
-        """Deletes the versions of all keys with a prefix except `spared`, or only those of the key that equals it."""
+    def run(self, *selections: _Selection) -> None:
+        """Deletes the versions of the selected keys."""
+        self._check(selections)
         try:
-            self._run(prefix, is_exact, spared)
+            for selection in selections:
+                self._run(selection)
         except S3Error as error:
             # Keys are deleted concurrently, so some that follow a refused one may be gone.
             if "Key" not in error.fields:
@@ -110,19 +125,34 @@ class _Purge:
             why = f"The forced deletion has stopped after deleting {self._deleted_count} version(s). {error.message}"
             raise S3Error(error.code, why, error.fields) from None
 
-    def _run(self, prefix: str, is_exact: bool, spared: str) -> None:
-        listing = step(self._call, "GET", None, {"versions": "", "prefix": prefix})
+    def _check(self, selections: Sequence[_Selection]) -> None:
+        forecast = RemovalForecast(self._call)
+        for row in (row for selection in selections for rows in self._pages(selection) for row in rows):
+            forecast.check_key(row["name"], row["version_id"], _NOT_DENIED)
+            if forecast.is_settled:
+                return
+            if time.monotonic() >= self._began_s + CHECK_S_MAX:
+                why = "Nothing was deleted, because one request cannot check so many versions. Purge smaller folders."
+                raise S3Error("InvalidRequest", why)
+
+    def _run(self, selection: _Selection) -> None:
         held: list[Row] = []
-        for page in versions.version_pages(listing, prefix):
-            self._check_bucket()
-            rows = [row for row in page if (row["name"] == prefix if is_exact else row["name"] != spared)]
+        for rows in self._pages(selection):
             groups = [list(group) for _, group in groupby(held + rows, itemgetter("name"))]
             # The next page may have older versions of the last key, so its newest version waits.
             held = [groups[-1].pop(0)] if groups else []
             bounded_map(self._call.settings.multi_delete_concurrency, self._delete_oldest_first, groups)
-            if is_exact and len(rows) < len(page):
-                break
         self._delete_oldest_first(held)
+
+    def _pages(self, selection: _Selection) -> Iterator[list[Row]]:
+        prefix, is_exact, spared = selection
+        listing = step(self._call, "GET", None, {"versions": "", "prefix": prefix})
+        for page in versions.version_pages(listing, prefix):
+            self._check_bucket()
+            rows = [row for row in page if (row["name"] == prefix if is_exact else row["name"] != spared)]
+            yield rows
+            if is_exact and len(rows) < len(page):
+                return
 
     def _check_bucket(self) -> None:
         info = self._call.bucket_info
@@ -134,7 +164,7 @@ class _Purge:
 
     def _delete_oldest_first(self, rows: Sequence[Row]) -> None:
         for row in reversed(rows):
-            if self._count >= VERSIONS_MAX or (self._count and time.monotonic() >= self._deadline_s):
+            if self._count >= VERSIONS_MAX or (self._count and time.monotonic() >= self._began_s + DURATION_S_MAX):
                 raise S3Error("SlowDown", "The forced deletion is not complete yet. Repeat the request for the rest.")
             self._count += 1
             self._delete(row["name"], row["version_id"])

@@ -4,6 +4,7 @@ PUT ?s3=publicLevel               The body is no, read or list, as for `objstore
 GET ?s3=objectEncryption&key=K    The object's encryption, which HeadObject hides without a customer's key.
 GET ?s3=objectStorageClass&key=K  The object's storage class, which the Swift API does not show.
 DELETE ?s3=objectVersion&key=K    DeleteObject for the version in versionId. It can bypass governance retention.
+PUT ?s3=removalCheck              Reports whether a recursive deletion would be refused (removal_check.py).
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from objstore.s3.access.public_level import NO_POLICY, READ_ACL, SETTABLE_LEVELS
 from objstore.s3.call import SOURCE, S3Call
 from objstore.s3.object_changes import head_object
 from objstore.s3.operations import deletions
+from objstore.s3.operations.removal_check import check_removal
 from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import Content, document, parsed
 from objstore.s3.protocol.errors import S3Error
@@ -121,4 +123,5 @@ CONSOLE_OPERATIONS: dict[tuple[str, str, str], Callable[[S3Call, WSGIApp], Respo
     ("GET", "object", "objectStorageClass"): object_storage_class,
     ("DELETE", "object", "objectVersion"): delete_version,
     ("PUT", "bucket", "publicLevel"): put_public_level,
+    ("PUT", "bucket", "removalCheck"): check_removal,
 }

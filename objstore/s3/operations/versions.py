@@ -126,9 +126,9 @@ def list_versions(call: S3Call, details: Details | None = None) -> Response:
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)
 
 
-def version_pages(call: S3Call, prefix: str) -> Iterator[list[Row]]:
+def version_pages(call: S3Call, prefix: str, marker: str = "") -> Iterator[list[Row]]:
     """Yields the rows of all versions with a prefix, in pages. The caller may delete them meanwhile. Raises S3Error."""
-    marker, position, limit = "", "", call.settings.max_bucket_listing
+    position, limit = "", call.settings.max_bucket_listing
     while True:
         rows, next_marker = _page(call, limit, prefix, SHORT_PAGE, marker=marker, version_marker=position)
         yield rows

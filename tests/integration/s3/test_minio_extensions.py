@@ -165,7 +165,8 @@ def test_purge_obeys_a_deny(bucket, action, of_bucket):
 
 
 @pytest.mark.long
-def test_a_refused_purge_reports_what_it_has_deleted(bucket):
+def test_a_purge_that_is_refused_after_its_check_reports_what_it_has_deleted(bucket, monkeypatch):
+    monkeypatch.setattr(purge.RemovalForecast, "check_key", lambda *_: None)
     for name in "abcdef":
         bucket.put(f"x/{name}", b"1")
     who = user(bucket, allow("s3:*"), deny("s3:DeleteObjectVersion", arn(bucket, "x/c")))

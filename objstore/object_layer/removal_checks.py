@@ -1,0 +1,53 @@
+"""Checks a DELETE of a bucket, an object or a version as its execution would, and changes nothing."""
+
+from __future__ import annotations
+
+from objstore.authz.bucket_access import bucket_access
+from objstore.authz.check import caller_has_policies, policy_denial
+from objstore.authz.snapshots import dependence_refusal
+from objstore.core.errors import RetryNeeded
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, response_for_error
+from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.errors import OperationRefused
+from objstore.object_access.permissions import owner_denial, owns_account, require
+from objstore.object_access.request import ObjectRequest
+from objstore.object_access.store import ObjectStore
+from objstore.object_layer import locks
+from objstore.object_layer.formats import format_of
+
+WOULD_SUCCEED = HTTPStatus.NOT_MODIFIED
+"""The status of a check that has passed. It is no success, so that no filter takes it for a deletion."""
+
+
+def check(store: ObjectStore, request: ObjectRequest) -> SubResponse:
+    """Raises OperationRefused or BadRequest."""
+    if request.path.obj is None:
+        require(owner_denial(request) or dependence_refusal(request.info, "BucketNotEmpty", "delete it"))
+        if request.info.conversion is not None:
+            why = "Its versions are being converted. Complete that with `objstore bucket convert`."
+            raise OperationRefused(response_for_error(HTTPStatus.CONFLICT, RetryNeeded(why)))
+    elif request.version_id and request.has_versions:
+        if request.info.has_object_lock:
+            locks.note_bypass(request)
+        format_of(request.info).check_version_removal(store, request)
+    else:
+        request.authorize()
+    return request.respond(Response(WOULD_SUCCEED))
+
+
+def is_denied_by_policy(request: ObjectRequest) -> bool:
+    """Tells a Deny from a permission that is merely missing."""
+    return policy_denial(Request(request.environ)) is not None
+
+
+def applies_to_all_keys(request: ObjectRequest) -> bool:
+    """Returns whether a check that has passed would pass for every other object or version of the bucket."""
+    info = request.info
+    if request.version_id and (info.has_object_lock or info.has_snapshots):
+        return False
+    access = bucket_access(info.sysmeta, request.path.container or "")
+    if access is not None and access.policy is not None and not all(each.allows for each in access.policy.statements):
+        return False
+    return owner_denial(request) is None and owns_account(request) and not caller_has_policies(request.environ)
