@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, fields
+from functools import partial
 from typing import Any
 
 from objstore.admin import journal, node_removal
@@ -34,6 +35,7 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.local_drives import DriveInspection
 from objstore.cluster.rebalance.node_addresses import devices_of, name_of
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
+from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.setup.new_rings import WEIGHT
 from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
@@ -50,11 +52,26 @@ class ResolvedChange:
     """A change that is ready to be planned.
 
     prepare: Prepares the new drive, after which the rings may include it. It is None if no drive is added.
+    new: The inspection of the new drive, or None.
     """
 
     change: Change
     usage: DriveUsage
     prepare: Callable[[], None] | None = None
+    new: DriveInspection | None = None
+
+    @property
+    def words(self) -> list[str]:
+        """The words of the equivalent command, without `objstore` and DIR."""
+        return command_words(self.change, self.new.linked_path if self.new else "")
+
+    @property
+    def notes(self) -> list[str]:
+        """What a plan says about the new drive's place."""
+        if self.new is None or not self.new.linked_path:
+            return []
+        shared = ", on the file system of another drive, so one disk's failure loses both" * (self.new.weight is None)
+        return [f"{self.new.name} keeps its data in {self.new.linked_path}{shared}"]
 
 
 class WrongZone(DomainError):
@@ -66,7 +83,8 @@ class ChangeRequest:
     """A change as the administrator specified it.
 
     action: One of ACTIONS.
-    by: For replace, the new drive.
+    drive: A drive's name, or its full path on the node.
+    by: For replace, the new drive, in the same form.
     is_lost: For replace, remove and remove-node, the old data is permanently lost.
     may_have_data: For add and replace, the new drive may already contain data.
     weight, zone: For add. None means the same as the node's other drives.
@@ -106,27 +124,18 @@ class PlannedDrive:
 
 
 def resolve_change(rings: RingAdmin, request: ChangeRequest) -> ResolvedChange:
-    """Resolves a request against the cluster's rings. Raises UnknownNode, WrongZone or DriveUnreachable."""
+    """Resolves a request against the cluster's rings. Raises UnknownNode, WrongZone, DriveError or DriveUnreachable."""
     if request.action == "continue":
         return ResolvedChange(Continue(), rings.usage())
     if request.action == "replicas":
         return raise_replicas(rings, request.replicas, request.policy)
     if request.action == "power":
         return raise_power(rings, request.power, request.policy)
-    node, drive, is_lost = rings.node(request.node), request.drive, request.is_lost
+    if request.action == "add":
+        return resolve_additions(rings, [request])[0]
+    node, is_lost = rings.node(request.node), request.is_lost
+    drive = rings.drive_name(node, request.drive)
     match request.action:
-        case "add":
-            zone = _zone(rings, node, request.zone)
-            return add(
-                rings,
-                node,
-                drive,
-                zone,
-                request.weight,
-                may_have_data=request.may_have_data,
-                policy=request.policy,
-                second_copy=request.second_copy,
-            )
         case "drain":
             return drain(rings, node, drive, reduce_tolerance=request.reduce_tolerance)
         case "replace":
@@ -138,6 +147,36 @@ def resolve_change(rings: RingAdmin, request: ChangeRequest) -> ResolvedChange:
         case "remove-node":
             return remove_node(rings, node, is_lost=is_lost)
     raise AssertionError(f"{request.action} is none of ACTIONS")
+
+
+def resolve_additions(rings: RingAdmin, requests: Sequence[ChangeRequest]) -> list[ResolvedChange]:
+    """Resolves the additions of drives that join the rings together. Raises as resolve_change() does."""
+    found: list[tuple[ChangeRequest, NodeAddress, tuple[int, int], DriveInspection]] = []
+    for request in requests:
+        node = rings.node(request.node)
+        zone, earlier = _zone(rings, node, request.zone), [look for _, each, _, look in found if each == node]
+        look = _inspect_new(rings, node, request.drive, reserved=[each.name for each in earlier])
+        if all((each.linked_path or each.name) != (look.linked_path or look.name) for each in earlier):
+            found.append((request, node, zone, look))
+    # Weights by size cannot be compared with the default weight.
+    is_by_size = all(look.weight is not None for *_, look in found if look.linked_path)
+    usage, changes = rings.usage(), []
+    for request, node, (region, zone_number), look in found:
+        weight = request.weight or _weight(rings, node, look, request.policy, is_by_size=is_by_size)
+        change = AddDrives(
+            node, zone_number, (NewDrive(look.name, weight),), region, request.policy, request.second_copy
+        )
+        prepare = partial(rings.prepare, node, look.name, may_have_data=request.may_have_data, path=look.linked_path)
+        changes.append(ResolvedChange(change, look.usage.merged_with(usage), prepare, look))
+    return changes
+
+
+def _inspect_new(
+    rings: RingAdmin, node: NodeAddress, drive: str, held: Sequence[str] = (), reserved: Sequence[str] = ()
+) -> DriveInspection:
+    if not drive:
+        raise DriveError("expected the name or the path of the new drive")
+    return rings.inspect_drives(node, held, drive, reserved)
 
 
 def _zone(rings: RingAdmin, node: NodeAddress, requested: int | None) -> tuple[int, int]:
@@ -159,31 +198,6 @@ def zone_of(rings: RingAdmin, node: NodeAddress) -> tuple[int, int] | None:
     return min(((device.region, device.zone) for device in _devices(rings, node)), default=None)
 
 
-def add(
-    rings: RingAdmin,
-    node: NodeAddress,
-    drive: str,
-    zone: tuple[int, int],
-    weight: float | None = None,
-    *,
-    may_have_data: bool = False,
-    policy: str = "",
-    second_copy: bool = False,
-) -> ResolvedChange:
-    """Returns the change that adds a drive.
-
-    zone: The result of zone_of(), or the zone for the node's first drive.
-    weight: The drive's relative weight, or None for the cluster's usual weighting.
-    """
-    look = rings.inspect_drives(node, new=drive)
-    new = NewDrive(drive, weight or _weight(rings, node, look, policy))
-    return ResolvedChange(
-        AddDrives(node, zone[1], (new,), zone[0], policy, second_copy),
-        look.usage.merged_with(rings.usage()),
-        lambda: rings.prepare(node, drive, may_have_data=may_have_data),
-    )
-
-
 def drain(rings: RingAdmin, node: NodeAddress, drive: str, *, reduce_tolerance: bool = False) -> ResolvedChange:
     return ResolvedChange(DrainDrive(node, drive, reduce_tolerance), _drain_usage(rings))
 
@@ -196,11 +210,12 @@ def replace(
     is_lost means that the old drive has failed and will never be read again. A drive that its node cannot read counts
     as lost too, because a move would wait for it forever.
     """
-    look = rings.inspect_drives(node, () if is_lost else [drive], new=by)
+    look = _inspect_new(rings, node, by, () if is_lost else [drive])
     return ResolvedChange(
-        ReplaceDrive(node, drive, by, is_lost or look.left is None),
+        ReplaceDrive(node, drive, look.name, is_lost or look.left is None),
         look.usage.merged_with(rings.usage()),
-        lambda: rings.prepare(node, by, may_have_data=may_have_data),
+        partial(rings.prepare, node, look.name, may_have_data=may_have_data, path=look.linked_path),
+        look,
     )
 
 
@@ -277,7 +292,7 @@ def apply(rings: RingAdmin, wanted: ResolvedChange, version: int, author: str) -
     """
     with node_removal.updating_node_processes(rings.directory, wanted.change):
         installed = rings.planner().apply(wanted.change, version, wanted.usage)
-        journal.note(rings.directory, author, *command_words(wanted.change))
+        journal.note(rings.directory, author, *wanted.words)
     return installed.version
 
 
@@ -293,16 +308,16 @@ def drives_of(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[Planne
     return [PlannedDrive(name, gains[name], gives[name], sizes[name]) for name in sorted({*gains, *gives})]
 
 
-def command_words(change: Change) -> list[str]:
-    """Returns the words of the equivalent command, without `objstore` and DIR."""
+def command_words(change: Change, path: str = "") -> list[str]:
+    """Returns the words of the equivalent command. `path` stands for the new drive, unless it is ""."""
     match change:
         case AddDrives(node=node, drives=drives, policy=policy):
             options = [*_policy(policy), *_flag("--second-copy", change.second_copy)]
-            return ["drive", "add", node.name, *(drive.name for drive in drives), *options]
+            return ["drive", "add", node.name, *(path or drive.name for drive in drives), *options]
         case DrainDrive(node=node, drive=drive):
             return ["drive", "drain", node.name, drive, *_flag("--reduce-tolerance", change.reduce_tolerance)]
         case ReplaceDrive(node=node, drive=drive, by=by, is_lost=is_lost):
-            return ["drive", "replace", node.name, drive, by, *_flag("--lost", is_lost)]
+            return ["drive", "replace", node.name, drive, path or by, *_flag("--lost", is_lost)]
         case RemoveDrive(node=node, drive=drive, is_lost=is_lost):
             return ["drive", "remove", node.name, drive, *_flag("--lost", is_lost)]
         case DrainNode(node=node):
@@ -329,13 +344,14 @@ def _devices(rings: RingAdmin, node: NodeAddress) -> list[Device]:
     return [device for name, ring in rings.rings.items() for device in devices_of(ring, name.partition("-")[0], node)]
 
 
-def _weight(rings: RingAdmin, node: NodeAddress, look: DriveInspection, policy: str) -> float:
+def _weight(rings: RingAdmin, node: NodeAddress, look: DriveInspection, policy: str, *, is_by_size: bool) -> float:
     """Returns the default weight of a new drive.
 
     The weight follows the drive's size if the cluster weights by size and the drive has its own file system. Otherwise
     it is the average of the node's other drives in the same group, or of the whole group if the node has none.
     """
-    if look.weight is not None and rings.client is not None and rings.client.members.weights_by_size:
+    weighs_by_size = look.linked_path or (rings.client is not None and rings.client.members.weights_by_size)
+    if look.weight is not None and is_by_size and weighs_by_size:
         return float(look.weight)
     named = load_cluster(rings.directory.etc).policies.by_name(policy) if policy else None
     ring = None if named is None else rings.rings.get(named.ring_name)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Protocol
 
 from objstore.admin import drive_changes
@@ -67,6 +67,7 @@ class LocalChange:
 
     def plan(self) -> PlannedChange:
         plan = self.rings.planner().plan(self.wanted.change, self.wanted.usage)
+        plan = replace(plan, notes=(*plan.notes, *self.wanted.notes))
         return PlannedChange(plan, self.rings.nodes, needs_up=self.rings.client is None)
 
     def prepare(self) -> None:

@@ -5,8 +5,8 @@ In a multi-machine cluster, the ring coordinator's agent plans changes, and each
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
@@ -20,6 +20,7 @@ from objstore.cluster.rebalance.local_drives import DriveInspection, LocalDrives
 from objstore.cluster.rebalance.node_addresses import of_servers
 from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.cluster.rebalance.usage import measure_usage
+from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
@@ -114,13 +115,25 @@ class RingAdmin:
         role = f"{kind}-server"
         return next((each for each in self._with_removed if (each.node, each.role) == (node.name, role)), None)
 
-    def inspect_drives(self, node: NodeAddress, held: Iterable[str] = (), new: str = "") -> DriveInspection:
-        """Inspects drives of a node, through its agent if it is remote. LocalDrives describes `held` and `new`."""
+    def drive_name(self, node: NodeAddress, text: str) -> str:
+        """Returns the name of a node's drive, given either that name or the drive's path."""
+        local = self._local_drives(node)
+        if "/" not in text or local is None:
+            return Path(text).name if "/" in text else text
+        if (place := local.places().known(text)) is None:
+            raise DriveError(f"{text}: is not a drive of {node.name}; see: objstore status")
+        return place.path.name
+
+    def inspect_drives(
+        self, node: NodeAddress, held: Iterable[str] = (), new: str = "", reserved: Collection[str] = ()
+    ) -> DriveInspection:
+        """Inspects drives of a node, through its agent if it is remote. LocalDrives describes the parameters."""
         local = self._local_drives(node)
         if local is not None:
-            return local.inspect(list(held), new)
+            return local.inspect(list(held), new, reserved)
         client, member = self._remote(node)
-        return client.inspect_drives(member, list(held), new)
+        found = client.inspect_drives(member, list(held), new)
+        return replace(found, name=found.name or Path(new).name)
 
     def left_on(self, node: NodeAddress, drives: Iterable[str]) -> int | None:
         """Returns the number of partitions and container rows that remain on the drives, or None if a drive is
@@ -135,17 +148,17 @@ class RingAdmin:
                 f"{error}; cannot inspect the drives of {node.name}; if the node is permanently lost, add --lost"
             ) from None
 
-    def prepare(self, node: NodeAddress, drive: str, *, may_have_data: bool) -> None:
+    def prepare(self, node: NodeAddress, drive: str, *, may_have_data: bool, path: str = "") -> None:
         """Prepares a drive, after which the rings may include it."""
         local = self._local_drives(node)
         if local is not None:
-            local.prepare(drive, may_have_data=may_have_data)
+            local.prepare(drive, may_have_data=may_have_data, path=path)
             return
         client, member = self._remote(node)
-        client.prepare(member, drive, may_have_data=may_have_data)
+        client.prepare(member, drive, may_have_data=may_have_data, path=path)
 
-    def usage(self, new_drives: Iterable[Path] = ()) -> DriveUsage:
-        return measure_usage(self.servers, self.rings, new_drives)
+    def usage(self) -> DriveUsage:
+        return measure_usage(self.servers, self.rings)
 
     def _local_drives(self, node: NodeAddress) -> LocalDrives | None:
         return None if self.server(node) is None else LocalDrives(self.directory, node.name)

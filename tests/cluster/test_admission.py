@@ -147,6 +147,7 @@ def test_what_commands_say_of_the_nodes(site, rsync_program):
     until(knows_the_other_node, "status knows the state of n1", poll_s=1)
     code, output, error = network.call("n2", objstore, "ring", "status", root)
     assert code == 0 and network.address("n1") in output, output + error
+    site.first.device_path("n1", "d2").mkdir(exist_ok=True)
     code, output, error = network.call("n2", objstore, "drive", "add", root, "n1", "d2", "--plan")
     assert code == 0 and "n1/d2" in output, output + error
     code, output, error = network.call("n2", objstore, "doctor", root, "--json")

@@ -99,6 +99,7 @@ def test_a_lost_coordinator_is_replaced_and_steps_down_when_it_is_back(machines)
     first, second, third = machines.add(), machines.add(), machines.add()
     machines.wait_for_rings()
     first.stop()
+    second.device_path("n2", "d2").mkdir(exist_ok=True)
     code, _, error = objstore("drive", "add", second.directory.root, "n2", "d2", "--yes")
     assert code == 1 and "Connection refused" in error
     code, _, error = objstore("node", "holder", second.directory.root)
@@ -106,7 +107,6 @@ def test_a_lost_coordinator_is_replaced_and_steps_down_when_it_is_back(machines)
     code, output, error = objstore("node", "holder", second.directory.root, "--lost")
     assert code == 0, error
     until(lambda: read(third.directory.etc).holding.name == "n2", "n3 knows the new holder")
-    second.device_path("n2", "d2").mkdir(exist_ok=True)
     code, output, error = objstore("drive", "add", second.directory.root, "n2", "d2", "--yes")
     assert code == 0, output + error
     first.start()

@@ -226,6 +226,8 @@ def test_a_coordinator_with_an_old_copy_continues_from_the_newest_rings(peers):
     first.wait_until_copied("d1")
     old = (first.root / "d1/configuration/sealed").read_bytes()
     name = members.read(second.directory.etc).nodes[1].name
+    for each in peers:
+        (each.root / "d3").mkdir()
     assert objstore("drive", "add", second.directory.root, name, "d3", "--yes")[0] == 0
     until(lambda: objstore("ring", "status", first.directory.root)[0] == 0, "all nodes have the rings", poll_s=0.5)
     version = read_manifest(second.directory.etc, Fs()).version

@@ -3,12 +3,22 @@
 from __future__ import annotations
 
 import argparse
+import json
+from pathlib import Path
 
+from objstore.admin import drive_in_place
 from objstore.admin.drive_changes import WEIGHT_MAX, ChangeRequest
-from objstore.cli.cluster import drive_in_place
-from objstore.cli.cluster.arguments import add_cluster
-from objstore.cli.cluster.ring_changes import add_change_arguments, add_tolerance_argument, request_change
-from objstore.cli.terminal import USAGE, CommandError, Terminal
+from objstore.admin.journal import current_author
+from objstore.admin.rings import RingAdmin
+from objstore.cli.cluster.arguments import add_cluster, existing_directory
+from objstore.cli.cluster.ring_changes import (
+    add_change_arguments,
+    add_tolerance_argument,
+    as_command_errors,
+    full_path,
+    request_change,
+)
+from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 
 EXAMPLE = """\
 example:
@@ -22,8 +32,9 @@ example:
   objstore drive drain --cluster https://storage.example.com:8090 n2 d1   work remotely, through the console
 
 NODE is the name (as in objstore status) or address of any node. A drive on a remote node is inspected by that node's
-agent. DRIVE is a directory below the node's `devices` directory. It is created if the node's drives are not mount
-points. In a cluster that was created with up --drives, DRIVE and NEW can be any path. The command shows its plan first.
+agent. DRIVE and NEW are a name or a path. In a cluster that was created with up --drives, a new drive is given by its
+path, which may be anywhere. Otherwise it is a directory beside the node's other drives. It must exist, unless they are
+folders in DIR. The command shows its plan first.
 Exit codes: 0 success; 1 refused or failed, and nothing was changed; 2 --yes is required; 78 no cluster in DIR.
 """
 
@@ -58,13 +69,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     _check_usage(arguments)
-    if arguments.action == "replace" and drive_in_place.is_in_place(arguments):
-        return drive_in_place.run(arguments, terminal)
+    is_local = isinstance(arguments.directory, Path)
+    drive, by = (full_path(text) if is_local else text for text in (arguments.drive, arguments.by or ""))
     request = ChangeRequest(
         arguments.action,
         arguments.node,
-        arguments.drive,
-        arguments.by or "",
+        drive,
+        by,
         is_lost=arguments.lost,
         may_have_data=arguments.keep_data,
         weight=arguments.weight,
@@ -73,7 +84,21 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         second_copy=arguments.second_copy,
         reduce_tolerance=arguments.reduce_tolerance,
     )
+    if is_local and arguments.action == "replace":
+        with as_command_errors():
+            rings = RingAdmin(existing_directory(arguments))
+            if drive_in_place.is_in_place(rings, request):
+                return _replace_in_place(rings, request, arguments, terminal)
     return request_change(request, arguments, terminal)
+
+
+def _replace_in_place(
+    rings: RingAdmin, request: ChangeRequest, arguments: argparse.Namespace, terminal: Terminal
+) -> int:
+    done = drive_in_place.replace_in_place(rings, request, current_author(terminal.environ), is_dry=arguments.plan)
+    result = {"applied": done.is_new and not arguments.plan, "message": done.message}
+    terminal.say(json.dumps(result) if arguments.json else done.message)
+    return OK
 
 
 def _check_usage(arguments: argparse.Namespace) -> None:

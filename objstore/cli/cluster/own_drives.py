@@ -3,25 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
-from dataclasses import replace
 
-from objstore.admin.drive_changes import ChangeRequest, ResolvedChange, resolve_change
+from objstore.admin.drive_changes import ChangeRequest, ResolvedChange, resolve_additions
 from objstore.admin.rings import RingAdmin
-from objstore.cli.cluster.ring_changes import with_drive_names
+from objstore.cli.cluster.ring_changes import full_path
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.core.ellipses import expanded
 
 
-@contextmanager
-def own_drives(rings: RingAdmin, words: Sequence[str]) -> Iterator[list[ResolvedChange]]:
-    """Yields the addition of each drive. Raises CommandError, and the errors of resolve_change()."""
-    with ExitStack() as links:
-        requests = [links.enter_context(with_drive_names(rings, each)) for each in _requests(rings, words)]
-        if any(request.weight is None for request in requests):
-            # Weights by size cannot be compared with the default weight.
-            requests = [replace(request, weight=None) for request in requests]
-        yield [resolve_change(rings, request) for request in dict.fromkeys(requests)]
+def own_drives(rings: RingAdmin, words: Sequence[str]) -> list[ResolvedChange]:
+    """Returns the addition of each drive. Raises CommandError, and the errors of resolve_change()."""
+    return resolve_additions(rings, list(_requests(rings, words))) if words else []
 
 
 def _requests(rings: RingAdmin, words: Sequence[str]) -> Iterator[ChangeRequest]:
@@ -37,6 +29,6 @@ def _requests(rings: RingAdmin, words: Sequence[str]) -> Iterator[ChangeRequest]
             elif node not in ("", ".", "..", "~"):
                 yield ChangeRequest("add", rings.node(node).name, drive)
             elif len(rings.nodes) == 1:
-                yield ChangeRequest("add", next(iter(rings.nodes)), name)
+                yield ChangeRequest("add", next(iter(rings.nodes)), full_path(name))
             else:
                 raise CommandError(f"--own-drives {name}: the cluster has several nodes; write NODE/DRIVE", code=USAGE)

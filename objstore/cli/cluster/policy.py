@@ -144,8 +144,7 @@ def _add(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.json and not (arguments.yes or arguments.plan):
         raise CommandError("--json cannot prompt for confirmation: add --yes, or --dry-run for a preview", code=USAGE)
     directory = existing_directory(arguments)
-    with own_drives(RingAdmin(directory), arguments.own_drives) as own:
-        return _add_on(directory, own, arguments, terminal)
+    return _add_on(directory, own_drives(RingAdmin(directory), arguments.own_drives), arguments, terminal)
 
 
 def _add_on(

@@ -7,7 +7,6 @@ import json
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 from pathlib import Path
 
 from objstore.admin import drive_changes
@@ -19,7 +18,6 @@ from objstore.admin.remote.nodes import RemoteNodes
 from objstore.admin.rings import RingAdmin, UnknownNode
 from objstore.cli.cluster.arguments import existing_directory
 from objstore.cli.cluster.console_login import console_of
-from objstore.cli.cluster.drive_paths import with_linked_names
 from objstore.cli.cluster.plan_view import plan_lines
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.rebalance.coordinator import ForeignRing, VersionConflict
@@ -77,15 +75,7 @@ def change_of(request: ChangeRequest, arguments: argparse.Namespace, terminal: T
             yield RemoteChange(console, request)
             return
         rings = RingAdmin(existing_directory(arguments))
-        with with_drive_names(rings, request) as named:
-            yield LocalChange(rings, drive_changes.resolve_change(rings, named), current_author(terminal.environ))
-
-
-@contextmanager
-def with_drive_names(rings: RingAdmin, request: ChangeRequest) -> Iterator[ChangeRequest]:
-    """Yields the request with the names of its drives instead of their paths."""
-    with with_linked_names(rings, request) as linked:
-        yield replace(linked, drive=_name(linked.drive, rings, linked), by=_name(linked.by, rings, linked))
+        yield LocalChange(rings, drive_changes.resolve_change(rings, request), current_author(terminal.environ))
 
 
 @contextmanager
@@ -98,15 +88,9 @@ def nodes_of(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[AnyN
             yield LocalNodes(existing_directory(arguments), current_author(terminal.environ))
 
 
-def _name(text: str, rings: RingAdmin, request: ChangeRequest) -> str:
-    """Returns a drive's name, given either the name or the path of its directory."""
-    if "/" not in text:
-        return text
-    node = rings.node(request.node)
-    path, server = Path(text).expanduser().absolute(), rings.server(node)
-    if server is not None and path.parent != Path(os.path.abspath(server.devices)):
-        raise CommandError(f"{path}: drives of {node.name} are directories of {os.path.abspath(server.devices)}")
-    return path.name
+def full_path(drive: str) -> str:
+    """Returns a drive's path without a reference to this shell's directory or home, and a name as it is."""
+    return str(Path(os.path.expanduser(drive)).absolute()) if "/" in drive else drive
 
 
 def execute_change(change: AnyChange, arguments: argparse.Namespace, terminal: Terminal) -> int:

@@ -158,9 +158,9 @@ class CoordinatorClient:
         """Inspects drives of any node."""
         return self._calls.inspect_drives(peer_of(node), held, new)
 
-    def prepare(self, node: ClusterMember, drive: str, *, may_have_data: bool) -> None:
+    def prepare(self, node: ClusterMember, drive: str, *, may_have_data: bool, path: str = "") -> None:
         """Prepares a drive of any node for addition to the rings."""
-        self._calls.prepare(peer_of(node), drive, may_have_data=may_have_data)
+        self._calls.prepare(peer_of(node), drive, may_have_data=may_have_data, path=path)
 
     def put_token_key(self, node: ClusterMember, key: TokenKey) -> None:
         """Installs a token key in one node's proxy."""

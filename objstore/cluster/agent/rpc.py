@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from heapq import nlargest
+from pathlib import PurePath
 
 from objstore.client.exchange import BoundedResponse
 from objstore.cluster.fan_out import AT_ONCE, call_each
@@ -281,13 +282,14 @@ class AgentRpc:
 
     def inspect_drives(self, peer: AgentPeer, held: Sequence[str], new: str) -> DriveInspection:
         """Runs LocalDrives.inspect() on a node. Raises ChannelError or BadFields."""
-        body = json.dumps({"drives": [{"name": name} for name in held], "new": new}).encode()
+        named = {"new": PurePath(new).name, "path": new} if new.startswith("/") else {"new": new}
+        body = json.dumps({"drives": [{"name": name} for name in held], **named}).encode()
         response = self.body_of(peer, "POST", "/v1/drives/look", body, timeout_s=DISK_S)
         return inspection_of(Fields.parse(response, f"{peer}: drives"))
 
-    def prepare(self, peer: AgentPeer, drive: str, *, may_have_data: bool) -> None:
+    def prepare(self, peer: AgentPeer, drive: str, *, may_have_data: bool, path: str = "") -> None:
         """Runs LocalDrives.prepare() on a node."""
-        body = json.dumps({"drive": drive, "may_have_data": may_have_data}).encode()
+        body = json.dumps({"drive": drive, "may_have_data": may_have_data, "path": path}).encode()
         self.body_of(peer, "POST", "/v1/drives/ready", body, timeout_s=DISK_S)
 
     def take_over(self, peer: AgentPeer, *, is_lost: bool) -> str:

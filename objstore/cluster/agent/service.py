@@ -48,7 +48,7 @@ from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.rebalance.changes import AddDrives, from_json
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
-from objstore.cluster.rebalance.local_drives import LocalDrives
+from objstore.cluster.rebalance.local_drives import PATH_MAX, LocalDrives
 from objstore.cluster.rebalance.member_changes import MemberChanges
 from objstore.cluster.rebalance.messages import change_of
 from objstore.cluster.rebalance.new_policy import create_policy
@@ -462,17 +462,21 @@ class Agent:
 
     def inspect_drives(self, body: bytes) -> bytes:
         """Inspects drives of this node and returns a DriveInspection. The body is {"drives": [{"name"}], "new": name or
-        ""}."""
+        ""}, and has "path" if the operator gave the new drive's path."""
         fields = Fields.parse(body, "body")
         held = [each.text("name", 255) for each in fields.objects("drives", DRIVES_MAX)]
         with self._drive_access():
-            return json.dumps(self._drives.inspect(held, fields.text("new", 255)).to_json()).encode()
+            return json.dumps(
+                self._drives.inspect(held, _path_in(fields) or fields.text("new", 255)).to_json()
+            ).encode()
 
     def prepare(self, body: bytes) -> bytes:
-        """Prepares a drive of this node for addition to the rings. The body is {"drive", "may_have_data"}."""
+        """Prepares a drive of this node for the rings. The body is {"drive", "may_have_data"}, and may have "path"."""
         fields = Fields.parse(body, "body")
         with self._drive_access():
-            self._drives.prepare(fields.text("drive", 255), may_have_data=fields.truth("may_have_data"))
+            self._drives.prepare(
+                fields.text("drive", 255), may_have_data=fields.truth("may_have_data"), path=_path_in(fields)
+            )
         return b""
 
     def _converged(self) -> int:
@@ -650,3 +654,7 @@ def own_membership(etc: Path, fs: Fs) -> tuple[Membership, str]:
             "drives, delete the directory and run: objstore join"
         )
     return Membership(etc, me.id, fs, members), fingerprint
+
+
+def _path_in(fields: Fields) -> str:
+    return fields.text("path", PATH_MAX) if "path" in fields else ""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -30,13 +30,13 @@ not cached."""
 
 
 def measure_usage(
-    servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drives: Iterable[Path] = ()
+    servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drives: Mapping[Path, Path] | None = None
 ) -> DriveUsage:
     """Measures the local drives. A drive that does not respond within DRIVE_S is left out.
 
     servers: The storage servers of this machine.
     rings: The rings by name: account, container, object, object-1 and so on.
-    new_drives: The directories of drives that are to be added.
+    new_drives: The directories of drives that are to be added, by the paths at which the servers will reach them.
     """
     used, assigned = Counter[str](), Counter[str]()
     paths: dict[Place, Path] = {}
@@ -50,7 +50,9 @@ def measure_usage(
                 path = server.devices / device
                 paths[(*server.address, device)] = path
                 held.setdefault(path, []).append((name, count))
-        paths |= {(*server.address, path.name): path for path in new_drives if path.parent == server.devices}
+        for path, directory in (new_drives or {}).items():
+            if path.parent == server.devices:
+                paths[(*server.address, path.name)] = directory
     found = call_on_drives({str(path): partial(_sizes, path, held.get(path, [])) for path in paths.values()}, DRIVE_S)
     for name, size, count in chain.from_iterable(found.values()):
         used[name] += size

@@ -10,11 +10,15 @@ from collections.abc import Mapping
 from dataclasses import asdict
 from typing import Any
 
-from objstore.admin import drive_changes
+from objstore.admin import drive_changes, drive_in_place
 from objstore.admin.drive_changes import ACTIONS, WEIGHT_MAX, ChangeRequest
-from objstore.admin.planned import LocalChange
+from objstore.admin.planned import LocalChange, PlannedChange
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.rebalance.changes import POWER_MAX, REPLICAS_MAX, address_to_json
+from objstore.cluster.rebalance.coordinator import VersionConflict
+from objstore.cluster.rebalance.device_changes import ChangeRefused
+from objstore.cluster.rebalance.local_drives import PATH_MAX
+from objstore.cluster.rebalance.plan import ChangePlan
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.console.api.request import AdminRequest
 
@@ -25,10 +29,16 @@ _BYTES_PER_S = 50e6
 
 def plan(asked: AdminRequest) -> Mapping[str, Any]:
     """Returns the plan for a change without applying it."""
-    change = _change(asked)
-    rings, planned = change.rings, change.plan()
-    found = planned.plan
-    command, action, *rest = drive_changes.command_words(change.wanted.change)
+    rings, request = RingAdmin(asked.directory), _request(asked.fields())
+    if drive_in_place.is_in_place(rings, request):
+        outcome = drive_in_place.replace_in_place(rings, request, asked.author, is_dry=True)
+        texts = ((), (outcome.message,)) if outcome.is_new else ((outcome.message,), ())
+        planned = PlannedChange(ChangePlan(rings.planner().version(), (), *texts), rings.nodes)
+        words = ["drive", "replace", rings.node(request.node).name, request.drive]
+    else:
+        change = LocalChange(rings, drive_changes.resolve_change(rings, request), asked.author)
+        planned, words = change.plan(), change.wanted.words
+    found, (command, action, *rest) = planned.plan, words
     return {
         "version": found.version,
         "refusals": found.refusals,
@@ -48,15 +58,22 @@ def plan(asked: AdminRequest) -> Mapping[str, Any]:
 def apply(asked: AdminRequest) -> Mapping[str, Any]:
     """Applies a change. `version` is that of the plan shown to the user. Raises VersionConflict if the rings have
     changed since."""
-    version, change = asked.fields().number("version"), _change(asked)
-    change.prepare()
+    version = asked.fields().number("version")
+    rings, request = RingAdmin(asked.directory), _request(asked.fields())
+    if drive_in_place.is_in_place(rings, request):
+        outcome = drive_in_place.replace_in_place(rings, request, asked.author, is_dry=False)
+        if not outcome.is_new:
+            raise ChangeRefused(outcome.message)
+        return {"version": version}
+    change = LocalChange(rings, drive_changes.resolve_change(rings, request), asked.author)
+    if change.wanted.prepare is not None:  # As in the command, only an acceptable plan may touch the new drive.
+        found = change.plan().plan
+        if found.version != version:
+            raise VersionConflict(version, found.version)
+        if found.refusals:
+            raise ChangeRefused(*found.refusals)
+        change.prepare()
     return {"version": change.apply(version)}
-
-
-def _change(request: AdminRequest) -> LocalChange:
-    """Parses the change. Raises BadFields and the errors of drive_changes.wanted()."""
-    rings = RingAdmin(request.directory)
-    return LocalChange(rings, drive_changes.resolve_change(rings, _request(request.fields())), request.author)
 
 
 def _request(fields: Fields) -> ChangeRequest:
@@ -73,8 +90,8 @@ def _request(fields: Fields) -> ChangeRequest:
     return ChangeRequest(
         action,
         fields.text("node", _NAME_MAX),
-        "" if action.endswith("-node") else fields.text("drive", _NAME_MAX),
-        fields.text("by", _NAME_MAX) if action == "replace" else "",
+        "" if action.endswith("-node") else fields.text("drive", PATH_MAX),
+        fields.text("by", PATH_MAX) if action == "replace" and "by" in fields else "",
         is_lost="is_lost" in fields and fields.truth("is_lost"),
         may_have_data="may_have_data" in fields and fields.truth("may_have_data"),
         weight=_weight(fields),

@@ -52,10 +52,10 @@ export function openDrive(administration, node, drive, changed) {
         const lost = lostBox(problem !== "");
         openForm({
             title: `Replace ${node}/${name}`,
-            content: [element("p", {}, "Another drive of the same node takes over all its data."), element("label", {}, "New drive", by), lost.node],
+            content: [element("p", {}, "Another drive of the same node takes over all its data."), element("label", {}, "New drive", by), placeHint(node, " For a new drive at the place of a failed one, enter that place."), lost.node],
             action: "Show the plan",
-            whyDisabled: () => unlessEntered(by.value, "the new drive"),
-            run: () => openPlan(administration, "Replace this drive?", { action: "replace", node, drive: name, by: by.value, is_lost: lost.box.checked }, changed),
+            whyDisabled: () => unlessEntered(by.value.trim(), "the new drive"),
+            run: () => openPlan(administration, "Replace this drive?", { action: "replace", node, drive: name, by: by.value.trim(), is_lost: lost.box.checked }, changed),
         });
     }
 }
@@ -84,15 +84,20 @@ export function addDrive(administration, node, changed) {
     const drive = driveField();
     openForm({
         title: `Add a drive to ${node}`,
-        content: [element("p", {}, "The new drive receives its share of all data."), element("label", {}, "New drive", drive)],
+        content: [element("p", {}, "The new drive receives its share of all data."), element("label", {}, "New drive", drive), placeHint(node)],
         action: "Show the plan",
-        whyDisabled: () => unlessEntered(drive.value, "the new drive"),
-        run: () => openPlan(administration, "Add this drive?", { action: "add", node, drive: drive.value }, changed),
+        whyDisabled: () => unlessEntered(drive.value.trim(), "the new drive"),
+        run: () => openPlan(administration, "Add this drive?", { action: "add", node, drive: drive.value.trim() }, changed),
     });
 }
 
 function driveField() {
-    return element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", placeholder: "directory name, such as d2" });
+    return element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", placeholder: "path, such as /mnt/e" });
+}
+
+/** @param {string} node @param {string} [more] */
+function placeHint(node, more = "") {
+    return element("p", { class: "faint" }, `Enter the path on ${node} at which the drive is mounted. A store whose drives are folders in its own directory takes a name, such as d2.${more}`);
 }
 
 /** @param {boolean} isDead whether the box is initially checked */
@@ -112,7 +117,7 @@ function lostBox(isDead) {
 async function openPlan(administration, title, change, changed) {
     /** @type {Plan} */
     const plan = await administration.ask("POST", "drive-plans", change);
-    const name = element("p", {}, nameOf(`${change.node}/${change.drive}${change.by ? ` → ${change.by}` : ""}`, "whole"));
+    const name = element("p", {}, nameOf(`${change.node}${change.drive.includes("/") ? ": " : "/"}${change.drive}${change.by ? ` → ${change.by}` : ""}`, "whole"));
     if (plan.refusals.length > 0) {
         openDialog("The change was refused", name, ...plan.refusals.map((refusal) => element("p", {}, refusal)));
         return;
@@ -120,7 +125,7 @@ async function openPlan(administration, title, change, changed) {
     const notes = element("div", { class: "notes" }, ...plan.notes.map((note) => element("p", {}, note)));
     openForm({
         title,
-        content: [name, element("p", {}, costText(plan)), ...(plan.drives.length > 0 ? [drivesTable(plan.drives)] : []), notes, commandText(plan.command)],
+        content: [name, element("p", {}, change.by && plan.steps === 0 ? "The rings stay as they are." : costText(plan)), ...(plan.drives.length > 0 ? [drivesTable(plan.drives)] : []), notes, commandText(plan.command)],
         action: `${change.action[0].toUpperCase()}${change.action.slice(1)}`,
         isDangerous: change.action === "remove",
         async run() {

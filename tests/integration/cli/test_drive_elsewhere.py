@@ -35,21 +35,30 @@ def home(node, number):
     return node.directory.root.parent / f"m{number}"
 
 
-def test_a_drive_of_another_node_is_added_and_its_directory_made_there(nodes):
+def test_a_drive_of_another_node_is_added_only_at_a_place_that_exists_there(nodes):
     _, second, third, run = nodes
-    code, output, error = run(third, "drive", "add", "n2", "d2", "--yes")
+    (home(second, 2) / "d2").mkdir()
+    for typo, why in (
+        ("d22", "does not exist"),
+        (home(second, 2) / "d22", "does not exist"),
+        ("/mnt/d2", "directories of"),
+    ):
+        code, _, error = run(third, "drive", "add", "n2", typo, "--yes")
+        assert code == 1 and why in error
+    code, output, error = run(third, "drive", "add", "n2", home(second, 2) / "d2", "--yes")
     assert code == 0, error
     assert "n2/d2 gets weight" in output
-    assert (home(second, 2) / "d2").is_dir()
+    assert sorted(path.name for path in home(second, 2).iterdir()) == ["d1", "d2"]
     assert "127.0.0.2 d2" in drives(second) and drives(second) == drives(third)
 
 
 @pytest.mark.long
 def test_only_a_plan_makes_nothing_there(nodes):
     _, second, third, run = nodes
+    (home(second, 2) / "d2").mkdir()
     code, output, _ = run(third, "drive", "add", "n2", "d2", "--plan")
     assert (code, "n2/d2" in output) == (0, True)
-    assert not (home(second, 2) / "d2").exists()
+    assert not any((home(second, 2) / "d2").iterdir())
 
 
 @pytest.mark.long
@@ -72,7 +81,7 @@ def test_no_name_leads_out_of_the_drives_of_a_node(nodes):
             lambda name=name: client.inspect_drives(client.members.named("n2"), [name], ""),
             lambda name=name: client.inspect_drives(client.members.named("n2"), [], name),
         ):
-            with pytest.raises(DomainError, match="expected the name of a drive"):
+            with pytest.raises(DomainError, match="expected the (name of a drive|full path)"):
                 run.blocking(ask)
     assert sorted(path.name for path in home(second, 2).iterdir()) == ["d1"]
 
@@ -90,6 +99,7 @@ def test_a_drive_that_is_no_mount_where_all_are_is_refused(nodes):
 @pytest.mark.long
 def test_a_drained_drive_of_another_node_leaves_when_that_node_has_counted_nothing_on_it(nodes):
     first, second, third, run = nodes
+    (home(second, 2) / "d2").mkdir()
     assert run(third, "drive", "add", "n2", "d2", "--yes", "--weight", "5")[0] == 0
     assert run(third, "drive", "drain", "n2", "d2", "--yes")[0] == 0
     left = home(second, 2) / "d2" / "objects" / "7"
@@ -116,6 +126,7 @@ def look(node, name, held):
 @pytest.mark.long
 def test_a_drive_of_another_node_is_replaced(nodes):
     _, second, third, run = nodes
+    (home(second, 2) / "d7").mkdir()
     assert run(third, "drive", "replace", "n2", "d1", "d7", "--lost", "--yes")[0] == 0
     assert "127.0.0.2 d7" in drives(second) and (home(second, 2) / "d7").is_dir()
 
@@ -161,4 +172,5 @@ def test_calls_that_hang_at_a_disk_leave_the_agent_its_threads(nodes):
         code, _, error = run(third, "drive", "add", "n2", "d2", "--yes")
         assert (code, "one may be hung; try again" in error) == (1, True)
     assert not (home(second, 2) / "d2").exists()
+    (home(third, 2) / "d2").mkdir()
     assert run(third, "drive", "add", "n2", "d2", "--plan")[0] == 0

@@ -57,6 +57,7 @@ def nodes(tmp_path):
     """n2 has got a drive and gives another away: that takes two steps."""
     with Agents(tmp_path) as agents:
         nodes = Nodes(agents)
+        (tmp_path / "m2" / "d2").mkdir()
         assert nodes.run(3, "drive", "add", "n2", "d2", "--yes")[0] == 0
         code, output = nodes.run(3, "drive", "drain", "n2", "d1", "--yes")
         assert (code, "the next step starts automatically when replication has finished" in output) == (0, True)

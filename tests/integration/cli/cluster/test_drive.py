@@ -80,7 +80,7 @@ def test_a_drive_is_added_to_every_ring_with_its_directory(root):
 def test_a_drive_may_be_named_by_its_path_and_a_node_by_nothing_but_its_name(root):
     done("drive", "add", root, "n2", root / "nodes" / "n2" / "d2", "--yes")
     code, _, error = objstore("drive", "add", root, "n2", "/srv/d3", "--yes")
-    assert (code, "drives of n2 are directories of" in error) == (78, True)
+    assert (code, "drives of n2 are directories of" in error) == (1, True)
     code, _, error = objstore("drive", "add", root, "127.0.0.1", "d3", "--yes")
     assert (code, "several nodes have that name or address" in error) == (78, True)
 
@@ -384,7 +384,7 @@ def test_bytes_are_measured_on_the_drives(root):
             directory = root / "nodes" / node / "d1" / "objects" / str(partition) / "abc" / "hash"
             directory.mkdir(parents=True)
             (directory / "1.data").write_bytes(b"x" * 40_000)
-    usage = rings.usage([root / "nodes" / "n2"])
+    usage = rings.usage()
     assert 36_000 < usage.partition_bytes["object"] < 140_000  # Blocks differ among file systems.
     assert usage.partition_bytes["object-1"] == usage.partition_bytes["account"] == 0
     assert len(usage.room) == 12 and all(room > 0 for room in usage.room.values())

@@ -63,10 +63,10 @@ def test_a_refusal_is_part_of_the_plan(ask):
     [
         ({"action": "burn"}, 400, "expected add, drain, replace, remove"),
         ({"node": "n9"}, 409, "no node has that name"),
-        ({"drive": "../d2"}, 409, "expected the name of a drive"),
+        ({"drive": "../d2"}, 409, "expected the full path"),
         ({"drive": 2}, 400, "drive"),
         ({"action": "replicas", "replicas": 0}, 400, "replicas"),
-        ({"action": "replace"}, 400, "by"),
+        ({"action": "replace", "by": 2}, 400, "by"),
         ({"action": "remove", "is_lost": "yes"}, 400, "is_lost"),
     ],
     ids=lambda value: str(value) if isinstance(value, dict) else None,
@@ -91,4 +91,4 @@ def test_a_drive_that_is_already_in_the_rings_keeps_its_sync_state(ask, director
     (state / "object").write_text("in sync")
     status, response = ask("POST", "drive-changes", {**NEW, **change, "may_have_data": may_have_data, "version": 1})
     assert {file.name: file.read_text() for file in state.iterdir()} == {"object": "in sync"}
-    assert status == 409 and "n1/d1 is already in the rings" in response["error"]
+    assert status == 409 and "n1/d1 is already in " in response["error"]
