@@ -200,7 +200,7 @@ class ConsoleApp:
                 "administration is disabled, because cluster_directory is not set in this console's file",
             )
         body = read_body(request, QUERY_BYTES_MAX if handler is logs.query else _BODY_MAX)
-        admin_request = AdminRequest(self._directory, caller.name, self._pace, name, body)
+        admin_request = AdminRequest(self._directory, caller.name, self._pace, name, body, caller.access_key)
         if handler in (records.query, logs.query) and admin_request.fields().plain().get("cursors"):
             notes.action = ""  # The polls that follow a search would fill every trace and the audit log.
 

@@ -15,6 +15,7 @@ from objstore.config.report import pipeline
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, WSGIApp
 from objstore.http.wsgi.management import request_of
+from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes
 from objstore.http.wsgi.response import Response
 from objstore.middleware.pipeline import canonical
 
@@ -30,11 +31,13 @@ class ConsoleUser:
 
     status: OK, UNAUTHORIZED if there is no valid token, or the status of a filter that currently cannot decide.
     name: The user as account:user, or the Keystone user name.
+    access_key: The ID of the access key for which the token was issued, or "".
     """
 
     status: int
     is_administrator: bool = False
     name: str = ""
+    access_key: str = ""
 
 
 class ConsoleAuthenticator:
@@ -50,12 +53,13 @@ class ConsoleAuthenticator:
     def authenticate(self, environ: Environ) -> ConsoleUser:
         """Authenticates a request to the console without modifying its environ."""
         subrequest = {key: environ[key] for key in _OF_THE_REQUEST if key in environ}
-        subrequest |= {"REQUEST_METHOD": "GET", "PATH_INFO": "/", "QUERY_STRING": ""}
+        subrequest |= {"REQUEST_METHOD": "GET", "PATH_INFO": "/", "QUERY_STRING": "", REQUEST_NOTES: RequestNotes()}
         status = request_of(subrequest).get_response(self._pipeline).status_code
         if status != HTTPStatus.OK:
             return ConsoleUser(status)
         name = _name(subrequest)
-        return ConsoleUser(HTTPStatus.OK if name else HTTPStatus.UNAUTHORIZED, bool(subrequest.get(RESELLER)), name)
+        status = HTTPStatus.OK if name else HTTPStatus.UNAUTHORIZED
+        return ConsoleUser(status, bool(subrequest.get(RESELLER)), name, subrequest[REQUEST_NOTES].access_key)
 
 
 def _name(environ: Environ) -> str:

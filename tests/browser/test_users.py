@@ -1,11 +1,15 @@
 """Managing users and access keys in the console as a cluster administrator."""
 
 import json
+import uuid
 
 import pytest
 
 from tests.browser.test_identities import iam_of
+from tests.s3.client import Client
+from tests.s3.signing import Signer
 from tests.support.cluster import until
+from tests.support.iam import allow, policy
 
 FIELDS = "return [...document.querySelectorAll('dialog input[readonly]')].map((each) => each.value)"
 
@@ -230,3 +234,77 @@ def test_one_page_lists_the_cluster_s_users_and_the_iam_users_of_their_accounts(
     until(lambda: operator.names() == [f"{account}:owner"], "the IAM user is gone")
     iam("GetUser", 404, UserName="app")
     assert operator.complaints() == []
+
+
+@pytest.fixture
+def administrator(cluster, status):
+    """The name of a new administrator, whose password is "first"."""
+    name = f"a-{uuid.uuid4().hex[:8]}:boss"
+    cluster.add_user(name, "first", ".admin", ".reseller_admin")
+    until(lambda: status(name, "first") == 200, "the proxy knows the user")
+    return name
+
+
+def ask_for_own_password(person, cluster, name):
+    person.opens(cluster.console_url)
+    person.logs_in(name, "first")
+    person.follows("Users")
+    person.types("Search by name or access key", name)
+    person.presses(name)
+    person.presses("New password")
+    person.sees("This is your own user.")
+
+
+@pytest.mark.long
+def test_an_own_new_password_stays_visible_and_the_session_continues(person, cluster, administrator, status):
+    ask_for_own_password(person, cluster, administrator)
+    person.presses("Create new password")
+    _, key = until(lambda: person.runs(FIELDS), "the password is shown")
+    person.sees_no("Create new password")
+    until(lambda: status(administrator, "first") == 401, "the old password has ended")
+    assert person.runs(FIELDS) == [administrator, key]
+    person.presses("Close")
+    bucket = administrator.replace(":", "-")
+    person.follows("Buckets")
+    person.presses("New bucket")
+    person.types("Name", bucket)
+    person.presses("Create")
+    s3 = Client(cluster.address, Signer(administrator, key, "us-east-1"))
+    until(lambda: s3.get(f"/{bucket}").status == 200, "S3 has the bucket, and accepts the password")
+    person.reloads()
+    person.follows("Status")
+    person.sees("n1")
+    assert person.complaints() == []
+
+
+@pytest.mark.long
+def test_a_new_password_outlasts_a_session_that_cannot_be_renewed(person, cluster, administrator):
+    ask_for_own_password(person, cluster, administrator)
+    person.runs("const own = fetch; fetch = (url, more) => url.includes('/auth/') ? Promise.reject() : own(url, more)")
+    person.presses("Create new password")
+    person.sees("Your session has ended.")
+    _, key = person.runs(FIELDS)
+    person.presses("Close")
+    person.reloads()
+    person.logs_in(administrator, key)
+
+
+@pytest.mark.long
+def test_an_iam_user_cannot_end_the_own_login(person, cluster, user):
+    iam = iam_of(cluster, user)
+    iam("CreateUser", UserName="ann")
+    iam("PutUserPolicy", UserName="ann", PolicyName="all", PolicyDocument=policy(allow("iam:*")))
+    signer = iam("CreateAccessKey", UserName="ann").signer
+    person.opens(cluster.console_url)
+    person.logs_in(signer.access, signer.secret)
+    person.follows("Users")
+    person.presses("ann")
+    person.sees("You are logged in with this key.")
+    assert "Deactivate" not in person.page()
+    person.presses("Close")
+    person.presses("Delete ann")
+    person.types("Type or paste its name to confirm", "ann")
+    person.presses("Delete")
+    person.sees("You are logged in as this user.")
+    assert iam("ListAccessKeys", UserName="ann").all("AccessKeyId") == [signer.access]
+    assert iam("ListUserPolicies", UserName="ann").all("member") == ["all"]

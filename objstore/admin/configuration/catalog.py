@@ -43,6 +43,11 @@ _OTHER_WAYS = {
     "auto_create_account_prefix": "it must never change",
     "expiring_objects_account_name": "it must never change",
 }
+_OF_THE_LOGIN = re.compile(
+    r"(console|proxy-server)\.(require_proxy_protocol|dual_stack|max_clients)|\w+\.storage_url_scheme"
+    r"|ldapauth\.(start_tls|allow_plaintext|insecure)|authtoken\.(auth_\w+|delay_auth_decision|insecure)"
+)
+"""The settings with which the console could end every login to itself, and so could not undo its change."""
 _USER_IN_URL = re.compile(r"://[^/\s]*@")
 
 SettingField = dataclasses.Field[Any]
@@ -102,6 +107,8 @@ def why_fixed(name: str, *, is_remote: bool = False) -> str:
     """Returns why a setting cannot be changed, or "" if it can. `is_remote` means through the console."""
     if is_of_one_node(name):
         return "it belongs to each node; edit the node's file in DIR/etc"
+    if is_remote and _OF_THE_LOGIN.fullmatch(name):
+        return "a wrong value would lock everyone out of the console; run objstore config on a node, with its directory"
     definition = field_of(name)
     is_risky = is_remote and not (definition is not None and definition.metadata["kind"].is_plain)
     on_node = "its value could name a file, code or a server; run objstore config on a node, with its directory"

@@ -23,6 +23,7 @@ from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, UserFil
 from objstore.cluster.agent.client import CoordinatorClient, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.state.members import ClusterMember
+from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.middleware.auth.tempauth.users import User, option_for
 from objstore.runtime.disk.fs import Fs
@@ -99,12 +100,14 @@ class LocalUsers:
     """The user operations of a local directory. `author` is recorded in the journal.
 
     say: Receives a note about each node that is down and will catch up by itself.
+    keeps_administrator: Refuse to remove or demote the last administrator, as two would who remove each other at once.
     Every method may raise UserError, ConfigError, LockTimeout or OSError.
     """
 
     directory: ClusterDirectory
     author: str
     say: Callable[[str], None] = lambda note: None
+    keeps_administrator: bool = False
 
     @property
     def where(self) -> str:
@@ -148,10 +151,12 @@ class LocalUsers:
         return self._edit_user(lambda: self._users().change_key(account, name, key), account, name, "passwd")
 
     def change_groups(self, account: str, name: str, groups: tuple[str, ...]) -> list[str]:
-        words = group_words(groups)
-        return self._edit_user(
-            lambda: self._users().change_groups(account, name, groups), account, name, "groups", *words
-        )
+        def edit() -> None:
+            if RESELLER_ADMIN not in groups:
+                self._check_not_last(f"{account}:{name}")
+            self._users().change_groups(account, name, groups)
+
+        return self._edit_user(edit, account, name, "groups", *group_words(groups))
 
     def remove(self, account: str, name: str) -> list[str]:
         """Removes a user.
@@ -160,6 +165,7 @@ class LocalUsers:
         """
 
         def edit() -> None:
+            self._check_not_last(f"{account}:{name}")
             self._keys().revoke_all(f"{account}:{name}")
             users = self._users()
             if not is_multi_node(self.directory):
@@ -229,6 +235,12 @@ class LocalUsers:
         outcome = edit_everywhere(self.directory, self.author, edit, send, [_entry_name(account, name)])
         journal.note(self.directory, self.author, "user", action, f"{account}:{name}", *words)
         return self._reported(outcome, "remove" if action == "remove" else "push", f"{account}:{name}")
+
+    def _check_not_last(self, identity: str) -> None:
+        if self.keeps_administrator and [each.identity for each in self.all() if RESELLER_ADMIN in each.groups] == [
+            identity
+        ]:
+            raise UserError(f"{identity} is the cluster's last administrator; add another one first")
 
     def _reported(self, outcome: EditOutcome, retry_action: str, identity: str) -> list[str]:
         for note in outcome.notes:

@@ -64,7 +64,8 @@ TOPICS: Mapping[str, tuple[CommonSetting, ...]] = {
         CommonSetting(
             "Length of a session",
             ("tempauth.token_life",),
-            "The seconds after which a user of the console or of the Swift API must log in again.",
+            "The seconds after which a user of the console or of the Swift API must log in again. A shorter length "
+            "also applies to existing sessions, including yours.",
         ),
     ),
     "Data safety": (

@@ -24,6 +24,7 @@ class AdminRequest:
     author: The name of the administrator.
     pace: The rate at which this server has seen partitions move.
     name: The last segment of the path, if the route has a variable one.
+    access_key: The ID of the access key with which the administrator has logged in, or "".
     """
 
     directory: ClusterDirectory
@@ -31,6 +32,7 @@ class AdminRequest:
     pace: MoveRateEstimator
     name: str = ""
     body: bytes = b""
+    access_key: str = ""
 
     def fields(self) -> Fields:
         """Parses the body. Raises BadFields."""

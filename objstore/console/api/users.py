@@ -77,6 +77,9 @@ def create_access_key(asked: AdminRequest) -> Mapping[str, Any]:
 
 
 def revoke_access_key(asked: AdminRequest) -> Mapping[str, Any]:
+    if asked.access_key and asked.name == asked.access_key:  # The administrator may know no other credential.
+        why = f"you are logged in with the access key {asked.name}; give {asked.author} a new password first"
+        raise ConsoleRefused(HTTPStatus.CONFLICT, why)
     return {"notes": _users(asked).revoke_access_key(asked.name)}
 
 
@@ -89,7 +92,7 @@ def rotate_tokens(asked: AdminRequest) -> Mapping[str, Any]:
 
 
 def _users(request: AdminRequest) -> LocalUsers:
-    return LocalUsers(request.directory, request.author)
+    return LocalUsers(request.directory, request.author, keeps_administrator=True)
 
 
 def _check_other(request: AdminRequest) -> None:

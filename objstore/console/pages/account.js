@@ -6,9 +6,9 @@ import { CONSOLE, RequestError, fetchOk } from "./requests.js";
 /**
  * A login session. The token is kept in sessionStorage, so it belongs to this tab and ends with it.
  * `storageUrl` is where the pages send requests, which may be the console. `endpoint` is the proxy's address for other
- * clients, or "" if it is unknown.
+ * clients, or "" if it is unknown. `accessKey` or `role` names what the user has logged in with, if not a password.
  *
- * @typedef {{user: string, token: string, storageUrl: string, endpoint?: string, forwards?: boolean}} Session
+ * @typedef {{user: string, token: string, storageUrl: string, endpoint?: string, forwards?: boolean, accessKey?: string, role?: string}} Session
  * @typedef {{endpoint: string, logins: string[], forwards?: boolean, is_port_mapped?: boolean}} StorageInfo
  */
 
@@ -41,6 +41,8 @@ const KEPT = ["cache-control", "content-disposition", "content-encoding", "conte
 /** Matches a name with an empty segment, a dot segment or a control character. */
 const CHANGED_BY_GATEWAYS = /\/\/|\/\.\.?(\/|$)|\p{Cc}/u;
 const LINK_S = 3600;
+/** Settles when no change of the user's own password is under way. @type {Promise<unknown>} */
+let renewal = Promise.resolve();
 
 /** @param {VersionRow} version */
 export const isDeleteMarker = (version) => version.content_type.startsWith("application/x-deleted");
@@ -76,7 +78,20 @@ export async function logIn(user, key) {
     const response = await fetchOk(`${rootOf(info)}/auth/v1.0`, { headers }, { 401: "Incorrect user or key." });
     const name = decodeURIComponent(response.headers.get("x-objstore-user") ?? "") || user;
     const url = response.headers.get("x-storage-url") ?? "";
-    return startSession(name, response.headers.get("x-auth-token") ?? "", info.forwards ? CONSOLE + new URL(url).pathname : url, info);
+    return startSession(name, response.headers.get("x-auth-token") ?? "", info.forwards ? CONSOLE + new URL(url).pathname : url, info, name === user ? {} : { accessKey: user });
+}
+
+/**
+ * Continues a session across a change of its user's password, which invalidates its token. Throws what change() throws.
+ *
+ * @param {Session} session
+ * @param {() => Promise<string>} change returns the new password
+ */
+export async function renewSession(session, change) {
+    // If the login fails, the next request ends the session.
+    const renewed = change().then((key) => logIn(session.user, key).then((next) => Object.assign(session, { accessKey: undefined }, next), () => {}));
+    renewal = renewed.catch(() => {});
+    await renewed;
 }
 
 /**
@@ -101,11 +116,12 @@ export function rootOf({ endpoint, forwards }) {
  * @param {string} token
  * @param {string} storageUrl
  * @param {StorageInfo} info
+ * @param {{accessKey?: string, role?: string}} [credential]
  * @returns {Session}
  */
-export function startSession(user, token, storageUrl, info) {
+export function startSession(user, token, storageUrl, info, credential = {}) {
     const endpoint = !info.forwards ? new URL(storageUrl).origin : info.is_port_mapped ? "" : info.endpoint;
-    const session = { user, token, storageUrl, endpoint, forwards: info.forwards };
+    const session = { user, token, storageUrl, endpoint, forwards: info.forwards, ...credential };
     sessionStorage.setItem(SESSION, JSON.stringify(session));
     return session;
 }
@@ -155,7 +171,8 @@ export class Account {
     /** Returns another account, accessed as the same user. @param {string} name */
     other(name) {
         const storageUrl = new URL(encodeURIComponent(name), this.session.storageUrl).href;
-        return new Account({ ...this.session, storageUrl }, this.expired, this.isOwn && name === this.name);
+        // The token is inherited, so that its renewal reaches every account.
+        return new Account(Object.assign(Object.create(this.session), { storageUrl }), this.expired, this.isOwn && name === this.name);
     }
 
     /**
@@ -484,14 +501,29 @@ export class Account {
     async ask(method, path, { query = {}, headers = {}, body, signal } = {}) {
         const parameters = new URLSearchParams(query).toString();
         const url = this.urlOf(path) + (parameters && `?${parameters}`);
-        try {
-            return await fetchOk(url, { method, headers: { "X-Auth-Token": this.session.token, ...headers }, body, signal });
-        } catch (error) {
-            if (error instanceof RequestError && error.status === 401) {
-                this.expired();
+        for (;;) {
+            const { token } = this.session;
+            try {
+                return await fetchOk(url, { method, headers: { "X-Auth-Token": token, ...headers }, body, signal });
+            } catch (error) {
+                if (!(error instanceof RequestError && error.status === 401 && (await this.hasReplaced(token)))) {
+                    throw error;
+                }
             }
-            throw error;
         }
+    }
+
+    /**
+     * Returns whether the session has a newer token than one that the proxy has refused. Otherwise it ends the session.
+     *
+     * @param {string} token
+     */
+    async hasReplaced(token) {
+        await renewal;
+        if (token === this.session.token) {
+            this.expired();
+        }
+        return token !== this.session.token;
     }
 }
 

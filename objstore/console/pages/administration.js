@@ -44,6 +44,9 @@ export class Administration {
         } catch (error) {
             // The console cannot verify the tokens of IAM users and roles, which are never administrators.
             if (error instanceof RequestError && error.status === 401 && (await this.checkSession())) {
+                if (headers["X-Auth-Token"] !== this.session.token) {
+                    return this.ask(method, path, body);
+                }
                 throw new RequestError("Only a cluster administrator may access the cluster.", 403);
             }
             throw error;

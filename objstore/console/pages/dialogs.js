@@ -167,5 +167,12 @@ export function openSecrets(title, values) {
         const field = element("input", { readonly: true, value, focus: () => field.select() });
         return element("div", { class: "copied" }, element("label", {}, label, field), copyButton(field, message, `Copy ${label}`));
     });
-    return openDialog(title, ...fields, message);
+    const dialog = openDialog(title, ...fields, message);
+    dialog.classList.add("secrets");
+    return dialog;
+}
+
+/** Closes the dialogs, except those with secrets, which only the user may close. */
+export function closeDialogs() {
+    /** @type {NodeListOf<HTMLDialogElement>} */ (document.querySelectorAll("dialog:not(.secrets)")).forEach((dialog) => dialog.close());
 }

@@ -8,7 +8,9 @@ import { finishLogin, isBackFromProvider } from "./single_sign_on.js";
 /** @param {string} [notice] why the user has to log in again */
 function showLogin(notice = "") {
     document.title = "Log in – objstore";
-    document.body.replaceChildren(loginView(showAccount, notice));
+    // A new password or key may be the only way back in, so its dialog outlasts the session.
+    [...document.body.children].filter((each) => !each.matches("dialog.secrets")).forEach((each) => each.remove());
+    document.body.prepend(loginView(showAccount, notice));
     import("./workspace.js").catch(() => {}); // The import is retried after the login.
 }
 

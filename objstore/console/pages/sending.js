@@ -104,13 +104,14 @@ export class Sending {
      */
     #put(path, data, before) {
         return this.#withRetries(async () => {
+            const { token } = this.account.session;
             const request = await this.#sent(path, data, before);
             const { status } = request;
             if (status >= 200 && status < 300) {
                 return request.getResponseHeader("etag")?.replaceAll('"', "") ?? "";
             }
-            if (status === 401) {
-                this.account.expired();
+            if (status === 401 && (await this.account.hasReplaced(token))) {
+                throw new RequestError("The session was renewed during the upload.", 0);
             }
             throw new RequestError(status === 0 ? "The connection was lost." : meaningOf(status), status);
         });

@@ -38,7 +38,8 @@ export async function finishLogin() {
     }
     const info = await storage();
     const { user, role, token, path } = await post("openid-logins", { code: query.get("code"), verifier: pending.verifier });
-    return startSession(`${user} (${role.split("/").at(-1)})`, token, rootOf(info) + path, info);
+    const name = role.split("/").at(-1);
+    return startSession(`${user} (${name})`, token, rootOf(info) + path, info, { role: name });
 }
 
 /**

@@ -13,7 +13,7 @@ import { bucketsView } from "./buckets.js";
 import { checkView } from "./check.js";
 import { clusterView, verdictMark } from "./cluster.js";
 import { configurationView } from "./configuration.js";
-import { openDialog } from "./dialogs.js";
+import { closeDialogs, openDialog } from "./dialogs.js";
 import { element, icon, nameOf, revealButton } from "./dom.js";
 import { historyView } from "./history.js";
 import { Iam } from "./identities/iam.js";
@@ -68,7 +68,7 @@ export function showAccount(session, left) {
         view = page ? page.view(administration) : isAtIdentities() ? identitiesView(iam, administration, location.hash) : viewOf(location.hash, account, uploads);
         document.title = `${view.title} – objstore`;
         main.replaceChildren(view.node);
-        document.querySelectorAll("dialog").forEach((dialog) => dialog.close());
+        closeDialogs();
         markCurrent();
     }
 

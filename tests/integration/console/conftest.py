@@ -29,8 +29,8 @@ def asking(directory):
     app = app_factory({"swift_dir": str(directory.etc)}, cluster_directory=str(directory.root))
     proxy = load_filters(read_ini(directory.proxy_conf), ["tempauth"], None)
 
-    def asked(method, path, body=None, user="cluster:admin"):
-        key = objstore("user", "key", directory.root, user)[1].strip()
+    def asked(method, path, body=None, user="cluster:admin", key=""):
+        key = key or objstore("user", "key", directory.root, user)[1].strip()
         headers = {"X-Auth-User": user, "X-Auth-Key": key}
         token = call(proxy, "GET", "/auth/v1.0", headers).headers["x-auth-token"]
         data = b"" if body is None else json.dumps(body).encode()

@@ -2,7 +2,7 @@
 // only once, when it is created.
 
 import { openAccessOf } from "../access_dialog.js";
-import { Account } from "../account.js";
+import { Account, renewSession } from "../account.js";
 import { resellerPrefix } from "../account_names.js";
 import { commandNote, confirmRemoval, openDialog, openForm, openSecrets } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
@@ -170,14 +170,22 @@ export function openUser(administration, { user, groups, keys }, changed) {
         dialog.close();
         const command = commandNote(() => administration.command("user passwd", user));
         command.update();
+        const isOwn = user === administration.session.user;
+        const effect = `The old password stops working immediately, as do ${isOwn ? "your other" : "all"} sessions and the first access key, which are derived from it.`;
+
+        async function change() {
+            const made = await administration.ask("POST", path);
+            openSecrets(`Password of ${user}`, { User: user, Password: made.key });
+            showMissedNodes(made);
+            return made.key;
+        }
+
         openForm({
             title: `New password for ${user}`,
-            content: [element("p", {}, "The old password stops working immediately, as do all sessions and the first access key, which are derived from it."), command.node],
+            content: [element("p", {}, effect, isOwn ? " This is your own user. You stay logged in, and need the new password for your next login." : ""), command.node],
             action: "Create new password",
             async run() {
-                const made = await administration.ask("POST", path);
-                openSecrets(`Password of ${user}`, { User: user, Password: made.key });
-                showMissedNodes(made);
+                await (isOwn ? renewSession(administration.session, change) : change());
                 changed();
             },
         });

@@ -147,9 +147,15 @@ function sectionView({ title, items, buttons }) {
  * @param {() => void} changed
  */
 export function removeIdentity(iam, kind, name, changed) {
+    const { accessKey, role } = iam.account.session;
+
     // IAM deletes only an identity that has nothing left. The conflict shows that the user may delete this one.
     async function empty() {
         const items = await Promise.all(sectionsOf(iam, kind, name, () => {}).map((section) => section.items()));
+        // The deletion would lose its own rights halfway, and leave the rest behind.
+        if (kind === "Role" ? name === role : kind === "User" && items[0].some((each) => each.name === accessKey)) {
+            throw new Error(`You are logged in as this ${kind.toLowerCase()}. Ask the account's owner to delete it.`);
+        }
         for (const { removal } of items.flat()) {
             await removal?.run();
         }

@@ -44,9 +44,13 @@ function accessKeys(iam, UserName) {
     function item({ AccessKeyId, Status, CreateDate }) {
         const [label, other] = Status === "Active" ? ["Deactivate", "Inactive"] : ["Activate", "Active"];
         const warning = "Requests with this key will be refused within a second. This cannot be undone.";
+        const detail = `${Status}, created ${dateText(CreateDate)}`;
+        if (AccessKeyId === iam.account.session.accessKey) {
+            return { name: AccessKeyId, detail: `${detail}. You are logged in with this key. To revoke it, log in with another.` };
+        }
         return {
             name: AccessKeyId,
-            detail: `${Status}, created ${dateText(CreateDate)}`,
+            detail,
             buttons: { [label]: () => iam.call("UpdateAccessKey", { UserName, AccessKeyId, Status: other }) },
             removal: { label: "Revoke", noun: "access key", warning, run: () => iam.call("DeleteAccessKey", { UserName, AccessKeyId }) },
         };

@@ -5,6 +5,9 @@ import json
 import pytest
 
 from objstore.admin.users.operations import LocalUsers
+from objstore.admin.users.owner import add_owner
+from objstore.admin.users.user_file import UserError
+from tests.integration.console.conftest import asking
 from tests.support.cluster import objstore
 
 BOSS, OWNER = "cluster:admin", "admin:admin"
@@ -77,3 +80,28 @@ def test_what_cannot_be_done_is_said_and_changes_nothing(ask, directory, method,
 @pytest.mark.parametrize(("method", "path"), [("POST", "users"), ("DELETE", f"users/{BOSS}"), ("POST", "access-keys")])
 def test_the_owner_of_an_account_changes_nobody(ask, method, path):
     assert ask(method, path, {}, user=OWNER)[0] == 403
+
+
+def test_the_access_key_of_the_own_login_is_not_revoked(directory):
+    add_owner(directory)
+    users, ask = LocalUsers(directory, ""), asking(directory)
+    (pair,) = (each for each in users.access_keys() if each.is_owners)
+    status, response = ask("DELETE", f"access-keys/{pair.id}", user=pair.id, key=pair.secret)
+    assert status == 409 and "you are logged in with" in response["error"] and pair in users.access_keys()
+    assert ask("DELETE", f"access-keys/{pair.id}", user=pair.identity)[0] == 200
+
+
+def test_two_administrators_who_remove_each_other_leave_one(ask, directory):
+    ask("POST", "users", {"user": "a:other", "groups": [".reseller_admin"]})
+    ask("DELETE", "users/a:other")
+    admitted_before = LocalUsers(directory, "a:other", keeps_administrator=True)
+    with pytest.raises(UserError, match="last administrator"):
+        admitted_before.remove("cluster", "admin")
+    with pytest.raises(UserError, match="last administrator"):
+        admitted_before.change_groups("cluster", "admin", ())
+
+
+@pytest.mark.parametrize("name", ["console.require_proxy_protocol", "proxy-server.require_proxy_protocol"])
+def test_a_setting_that_would_end_every_login_is_left_to_the_command(ask, name):
+    status, response = ask("POST", "settings", {"values": {name: "true"}})
+    assert status == 409 and "would lock everyone out" in response["error"]
