@@ -67,7 +67,7 @@ class KeyImport:
         """Returns the record of an unacknowledged write that has stored the newest version, but not made it current."""
         for _, copy, record in plan.versions:
             if copy is not None and copy.id != NULL and copy.ticks == plan.newest_ticks and record in plan.recovered:
-                # A listing can lag behind the key.
+                # S3 lists a version as the latest even if the key has no current one.
                 if not (copy.is_latest and (copy.is_marker or self._pair.has_object(self.key))):
                     return record
         return None

@@ -65,7 +65,7 @@ def merged(
     current: The rows of the container, in listing order.
     versions: The rows of the hidden container, in listing order.
     after: The name among whose versions the listing starts, so that its first row is not its newest version, or ''.
-    is_s3: Gives a key a latest entry wherever that agrees with a read of the key.
+    is_s3: Gives every key a latest version.
     """
     links = {row["name"]: version_of_row(row, container) or NULL for row in current if "subdir" not in row}
     subdirs = {row["subdir"] for row in current if "subdir" in row}
@@ -83,14 +83,12 @@ _Item = tuple[str, int, Row]
 
 
 def _add_latest(items: Iterable[_Item], links: Mapping[str, str], partial_names: Set[str]) -> None:
-    """Marks a version as the latest where none is: the newest delete marker of a missing object, or the newest
-    version of an existing one."""
+    """Marks a version as the latest where none is: the newest delete marker of a missing object, or else the newest."""
     for name, group in groupby(items, itemgetter(0)):
         rows = [row for _, _, row in group if "subdir" not in row]
         if rows and name not in partial_names and not any(row["is_latest"] for row in rows):
-            candidates = rows if name in links else [row for row in rows if is_deleted(row.get("content_type", ""))]
-            if candidates:
-                candidates[0]["is_latest"] = True
+            markers = [row for row in rows if is_deleted(row.get("content_type", "")) and name not in links]
+            (markers or rows)[0]["is_latest"] = True
 
 
 def _current_items(current: Iterable[Row], links: Mapping[str, str]) -> Iterator[_Item]:

@@ -58,7 +58,7 @@ class Key:
             for each in (self.versions if api == S3 and not self.is_native else self.versions[-1:])
             if each.is_marker
         ]
-        return self.current or next(reversed(markers), None)
+        return self.current or next(reversed(markers or self.versions * (api == S3 and not self.is_native)), None)
 
     @property
     def shows_newest(self) -> bool:
