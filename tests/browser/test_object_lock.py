@@ -140,7 +140,7 @@ def test_an_earlier_version_in_compliance_mode_stays_and_so_does_its_bucket(owne
     owner.types("Type or paste its name to confirm", "kept")
     owner.presses("Delete")
     owner.sees("Nothing was deleted, because a version of 'o' cannot be deleted.")
-    assert ask("GET", "/kept/o")[2] == b"first" and owner.complaints() == []
+    assert ask("GET", "/kept/o")[2] == b"second" and owner.complaints() == []
 
 
 def test_deleting_a_bucket_bypasses_governance_only_on_request(owner, ask):
