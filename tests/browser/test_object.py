@@ -220,4 +220,4 @@ def test_the_commands_that_do_the_same_are_shown(owner, opens):
     owner.presses("Cancel")
     owner.goes_to("#/")
     owner.presses("Delete c")
-    owner.sees("objstore rm -r s3://c")
+    owner.sees("objstore bucket remove c --force")
