@@ -22,7 +22,7 @@ from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, until
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
-ROOT, ANN, BOB = ("minioadmin", "minioadmin"), ("ann:user", "key-of-ann"), ("ann:bob", "key-of-bob")
+ROOT, ANN, BOB = ("minioadmin", "secret-of-root"), ("ann:user", "key-of-ann"), ("ann:bob", "key-of-bob")
 
 
 @pytest.fixture(scope="module")

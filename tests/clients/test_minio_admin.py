@@ -20,7 +20,7 @@ from tests.support.events import Webhook
 from tests.support.iam import allow, policy
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
-ROOT = ("minioadmin", "minioadmin")
+ROOT = ("minioadmin", "secret-of-root")
 KEYS = {
     "s": ROOT,
     **{name: (name, f"{name}-secret") for name in ("app", "ann", "bob", "eve", "ops", "key", "all", "admin", "owner")},
@@ -35,7 +35,7 @@ FILES = {
     "file": "content",
 }
 START_SCRIPT = """
-mc alias set new "$ENDPOINT" minioadmin minioadmin
+mc alias set new "$ENDPOINT" minioadmin secret-of-root
 mc ready new
 mc admin info new
 mc mb --ignore-existing new/data

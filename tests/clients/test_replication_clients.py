@@ -17,7 +17,7 @@ from tests.s3.minio import running_minio
 from tests.support.cluster import Cluster, objstore, until
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
-ROOT, REMOTE = ("minioadmin", "minioadmin"), ("remote", "secret-of-the-remote")
+ROOT, REMOTE = ("minioadmin", "secret-of-root"), ("remote", "secret-of-the-remote")
 VARIABLES = {"OBJSTORE_TARGET_ACCESS_KEY": REMOTE[0], "OBJSTORE_TARGET_SECRET_KEY": REMOTE[1]}
 SCRIPT = """
 replicate ls s/src
