@@ -125,7 +125,7 @@ def covers(name: str, lock: str, other: str) -> bool:
     if not lock or name == HOLD:
         return bool(lock)
     is_weaker_mode = other.startswith("COMPLIANCE") and not lock.startswith("COMPLIANCE")
-    return not is_weaker_mode and _end_of(lock) + _ROUNDING > _end_of(other)
+    return not is_weaker_mode and _end_of(other) - _end_of(lock) < _ROUNDING
 
 
 def is_same(name: str, value: str, other: str) -> bool:
