@@ -15,10 +15,10 @@ from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.moving import pair, removals
 from objstore.admin.importing.s3.bucket import S3BucketSettings
 from objstore.admin.importing.s3.pair import S3BucketPair
+from objstore.admin.importing.takeover_files import TakeoverFiles
 from objstore.cli.importing.drives import drive_paths
 from objstore.cli.main import main
 from objstore.cli.minio import moving
-from objstore.cli.minio.takeover_files import TakeoverFiles
 from objstore.copying.s3.upload import S3Upload
 from objstore.runtime.disk.fs import Fs
 

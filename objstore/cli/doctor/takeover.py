@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
+from objstore.admin.importing.takeover_files import TakeoverFiles
 from objstore.cli.doctor.checks import DoctorFinding
-from objstore.cli.minio.takeover_files import TakeoverFiles
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery.drive_places import node_places
 from objstore.config.errors import ConfigError

@@ -14,10 +14,10 @@ from objstore.admin.importing.model import BucketPair
 from objstore.admin.importing.passes import ImportPass
 from objstore.admin.importing.report import ImportProblem
 from objstore.admin.importing.stored_keys import stored_keys
+from objstore.admin.importing.takeover_files import VARIABLE
 from objstore.cli.importing.drives import DriveReader
 from objstore.cli.importing.runs import ImportDestination
 from objstore.cli.minio.copying import TakeoverRun
-from objstore.cli.minio.takeover_files import VARIABLE
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, CommandError
 from objstore.cluster.directory import ClusterDirectory

@@ -10,22 +10,24 @@ from functools import cached_property
 from pathlib import Path
 
 from objstore.admin.importing.drives.pair import TakeoverPair
+from objstore.admin.importing.free_space import Redundancy, check_free_space
 from objstore.admin.importing.report import ImportCounts
+from objstore.admin.importing.takeover_files import COMPLETE, MANUAL, PARTIAL, VARIABLE, TakeoverFiles
 from objstore.cli.cluster.options import owner_key
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.importing.command import add_arguments
 from objstore.cli.importing.display import ImportDisplay
 from objstore.cli.importing.drives import DriveReader
 from objstore.cli.importing.runs import INCOMPLETE, ImportRun
-from objstore.cli.minio.free_space import check_free_space
 from objstore.cli.minio.interim_server import interim_server, tls_context
 from objstore.cli.minio.late_rows import await_late_rows
 from objstore.cli.minio.private_cluster import private_cluster
-from objstore.cli.minio.takeover_files import COMPLETE, MANUAL, PARTIAL, VARIABLE, TakeoverFiles
 from objstore.cli.objects.remote import with_s3
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.policies.advice import REPLICAS
 from objstore.cluster.setup.linked_drives import links
+from objstore.core.policy import ErasureScheme
 from objstore.core.sizes import describe_size
 
 _ATTEMPTS = 3
@@ -56,6 +58,16 @@ class TakeoverRun:
         environ = self.terminal.environ
         root = None if owner_key.lone_secret(environ) else owner_key.chosen_pair(environ)
         return root.id if root else ""
+
+    @property
+    def redundancy(self) -> Redundancy:
+        options = self.options
+        scheme = options.policy[0].scheme if options.policy else None
+        if isinstance(scheme, ErasureScheme):
+            return Redundancy(scheme.fragment_count / scheme.data_fragments, scheme.fragment_count)
+        default = 1 if options.dev else min(REPLICAS, len(self.files.named))
+        replicas = scheme or (options.replicas if "replicas" in options.given else default)
+        return Redundancy(replicas, replicas)
 
     def arguments(self, journal: Path, mode: str = "--final") -> argparse.Namespace:
         """Returns the options of the equivalent `objstore import`."""
@@ -115,7 +127,7 @@ def copy_all(run: TakeoverRun) -> None:
     survey = reader.survey
     if survey.problems and not run.accepts_losses:
         raise CommandError(f"the {survey.problems} item(s) above cannot be imported", _ACCEPT, code=INCOMPLETE)
-    check_free_space(files.own, survey.versions, survey.size_bytes, run.options)
+    check_free_space(files.own, survey.versions, survey.size_bytes, run.redundancy)
     display.notice(
         f"importing {survey.versions} version(s) with {describe_size(survey.size_bytes)} from MinIO's files; "
         "clients are served afterwards, and an interrupted import continues with the next start"

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from objstore.admin.importing.drives.volume import MinioVolume
+from objstore.admin.importing.free_space import MoveSpace
 from objstore.admin.importing.identities.ledger import IdentityLedger
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import BucketPair
@@ -20,12 +21,12 @@ from objstore.admin.importing.moving.removals import Removals
 from objstore.admin.importing.moving.running import SILENCE_S, minio_process
 from objstore.admin.importing.passes import ImportPass, reopen_buckets
 from objstore.admin.importing.stored_keys import StoredKeys, stored_keys
+from objstore.admin.importing.takeover_errors import TakeoverError
+from objstore.admin.importing.takeover_files import MANUAL, MOVE_PARTIAL, VARIABLE, TakeoverFiles
 from objstore.cli.importing.drives import DriveReader
 from objstore.cli.importing.runs import INCOMPLETE, ImportDestination
 from objstore.cli.minio.copying import TakeoverRun
 from objstore.cli.minio.drive_secrets import require_secrets_on_drives
-from objstore.cli.minio.free_space import MoveSpace
-from objstore.cli.minio.takeover_files import MANUAL, MOVE_PARTIAL, VARIABLE, TakeoverFiles
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, CommandError
 from objstore.cluster.setup.linked_drives import links
@@ -54,6 +55,8 @@ def move_all(run: TakeoverRun) -> None:
         return
     except CommandError as error:
         lines, code = list(error.lines), error.code
+    except TakeoverError as error:
+        lines, code = list(error.args), FAILED
     except sqlite3.Error as error:
         lines, code = [f"{files.journal}: {error}"], FAILED
     except (MoveStopped, OSError) as error:
@@ -69,7 +72,7 @@ def _move(run: TakeoverRun) -> None:
     drives = reader.volume.drives
     _require_all_drives(run, reader.volume, is_resumed=is_resumed)
     used_ns = _require_stopped_minio(run, waits=not all(map(is_fenced, drives)))
-    space = reader.space = MoveSpace(drives, files.own, run.options)
+    space = reader.space = MoveSpace(drives, files.own, run.redundancy)
     if is_resumed:
         # The survey must not take the remains of a removal for damage.
         with closing(ImportJournal.open(files.journal)) as journal:

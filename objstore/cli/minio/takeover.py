@@ -13,10 +13,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore.admin.importing.takeover_errors import TakeoverError
+from objstore.admin.importing.takeover_files import MANUAL, MOVE, MOVE_PARTIAL, PARTIAL, VARIABLE, TakeoverFiles
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.environment import option_value
-from objstore.cli.minio.takeover_files import MANUAL, MOVE, MOVE_PARTIAL, PARTIAL, VARIABLE, TakeoverFiles
-from objstore.cli.terminal import USAGE, CommandError, Terminal
+from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.disk import presence
@@ -126,8 +127,11 @@ class PendingImport:
         from objstore.cli.minio.moving import move_all
 
         run = TakeoverRun(self.files, directory, options, terminal, declaration, self.accepts_losses)
-        with run.responding():
-            {_COPY: copy_all, _CONTINUE: continue_import, MOVE: move_all}[self.kind](run)
+        try:
+            with run.responding():
+                {_COPY: copy_all, _CONTINUE: continue_import, MOVE: move_all}[self.kind](run)
+        except TakeoverError as error:
+            raise CommandError(*error.args, code=FAILED) from None
         terminal.report_problem(self.files.reminder())
 
 

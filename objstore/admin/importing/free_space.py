@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
+from typing import NamedTuple
 
 from objstore.admin.importing.drives.volume import VolumeKey
 from objstore.admin.importing.moving.key_files import freed_bytes, is_elsewhere
-from objstore.cli.minio.takeover_files import MANUAL, MOVE, VARIABLE
-from objstore.cli.terminal import FAILED, CommandError
-from objstore.cluster.policies.advice import REPLICAS
-from objstore.core.policy import ErasureScheme
+from objstore.admin.importing.takeover_errors import TakeoverError
+from objstore.admin.importing.takeover_files import MANUAL, MOVE, VARIABLE
 from objstore.core.sizes import describe_size
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
@@ -32,13 +30,19 @@ _BATCH_BYTES_MAX = 1 << 30
 _ENLARGE = "enlarge it, or start objstore on other drives and copy the data with objstore import"
 
 
-def check_free_space(drives: Sequence[Path], versions: int, size_bytes: int, options: argparse.Namespace) -> None:
-    """Raises CommandError unless each file system has space for its share of the data that it does not have yet.
+class Redundancy(NamedTuple):
+    """The bytes that a policy stores for each byte of an object, and the number of its replicas or fragments."""
+
+    factor: float
+    copies: float
+
+
+def check_free_space(drives: Sequence[Path], versions: int, size_bytes: int, redundancy: Redundancy) -> None:
+    """Raises TakeoverError unless each file system has space for its share of the data that it does not have yet.
 
     drives: The folders that receive the data. They need not exist.
-    options: The arguments of `objstore up`, which determine the policy.
     """
-    factor, copies = _redundancy(options, len(drives))
+    factor, copies = redundancy
     share_bytes = (size_bytes * factor + versions * copies * _VERSION_BYTES) / len(drives)
     advice = (
         f"alternatively, set {VARIABLE}={MOVE}, which removes MinIO's files of each key once its copy is verified; "
@@ -48,7 +52,7 @@ def check_free_space(drives: Sequence[Path], versions: int, size_bytes: int, opt
         for folders in _by_device(drives).values():
             _require_space(folders, share_bytes * len(folders), "import", advice)
     except OSError as error:
-        raise CommandError(f"{error.filename}: the free space is unknown ({error.strerror})", code=FAILED) from None
+        raise TakeoverError(f"{error.filename}: the free space is unknown ({error.strerror})") from None
 
 
 class MoveSpace:
@@ -57,12 +61,12 @@ class MoveSpace:
     It is what the keys that grow will take, and the copy of the largest key while MinIO's files of it still exist.
 
     minios: MinIO's drives.
-    drives, options: As in check_free_space().
+    drives: As in check_free_space().
     """
 
-    def __init__(self, minios: Sequence[Path], drives: Sequence[Path], options: argparse.Namespace) -> None:
+    def __init__(self, minios: Sequence[Path], drives: Sequence[Path], redundancy: Redundancy) -> None:
         self._minios = {each: each.stat().st_dev for each in minios}
-        self._factor, self._copies = _redundancy(options, len(drives))
+        self._factor, self._copies = redundancy
         self._drive_count = len(drives)
         self._by_device = _by_device(drives)
         self._growth: dict[tuple[int, bool], float] = defaultdict(float)
@@ -87,7 +91,7 @@ class MoveSpace:
         self._versions += len(versions)
 
     def check(self) -> None:
-        """Raises CommandError or OSError."""
+        """Raises TakeoverError or OSError."""
         for device, folders in self._by_device.items():
             growth_bytes = sum(max(self._growth[device, grows], 0) for grows in (True, False))
             peak_bytes = self._largest_bytes * self._largest_share(folders)
@@ -112,7 +116,7 @@ class MoveSpace:
 
 
 def _require_space(folders: Sequence[Path], size_bytes: float, what: str, more: str) -> None:
-    """Raises CommandError unless the folders' file system can take this much, counting what they already have.
+    """Raises TakeoverError unless the folders' file system can take this much, counting what they already have.
 
     what: The name of the operation in the message.
     more: The message's second line.
@@ -120,11 +124,10 @@ def _require_space(folders: Sequence[Path], size_bytes: float, what: str, more: 
     free_bytes, total_bytes = Fs().free_space(str(_existing(folders[0])))
     needed = int(size_bytes + total_bytes * _RESERVE)
     if needed > free_bytes and (needed := needed - sum(map(_used_bytes, folders))) > free_bytes:
-        raise CommandError(
+        raise TakeoverError(
             f"{folders[0].parent}: the {what} needs {describe_size(needed)} on this file system, but only "
             f"{describe_size(free_bytes)} are free; {_ENLARGE}",
             more,
-            code=FAILED,
         )
 
 
@@ -133,16 +136,6 @@ def _by_device(drives: Sequence[Path]) -> dict[int, list[Path]]:
     for drive in drives:
         found[_existing(drive).stat().st_dev].append(drive)
     return found
-
-
-def _redundancy(options: argparse.Namespace, drive_count: int) -> tuple[float, float]:
-    """Returns the bytes that are stored for each byte of an object, and the number of its replicas or fragments."""
-    scheme = options.policy[0].scheme if options.policy else None
-    if isinstance(scheme, ErasureScheme):
-        return scheme.fragment_count / scheme.data_fragments, scheme.fragment_count
-    default = 1 if options.dev else min(REPLICAS, drive_count)
-    replicas = scheme or (options.replicas if "replicas" in options.given else default)
-    return replicas, replicas
 
 
 def _existing(path: Path) -> Path:
