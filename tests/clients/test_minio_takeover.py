@@ -2,7 +2,9 @@
 
 import shutil
 import signal
+import socket
 import subprocess
+import uuid
 from contextlib import contextmanager
 
 import pytest
@@ -115,6 +117,16 @@ def test_an_import_survives_kills_and_leaves_the_way_back_to_minio(originals, co
     replace_container(container)
     with container.running("server", volume.source, **ROOT):
         assert histories(container.client("root", KEY)) == changed and "MinIO's files" not in container.output
+
+
+def test_systemd_is_asked_to_wait_before_the_takeover_reads_the_drives(tmp_path, monkeypatch):
+    volume, name = Volume(tmp_path), f"objstore-{uuid.uuid4()}"
+    (volume.drives[0] / ".minio.sys").mkdir(parents=True)
+    monkeypatch.setenv("NOTIFY_SOCKET", f"@{name}")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as systemd:
+        systemd.bind(f"\0{name}")
+        assert "cannot read MinIO's drives" in in_process(volume, tmp_path, "true")[2]
+        assert int(systemd.recv(100).removeprefix(b"EXTEND_TIMEOUT_USEC=")) > 30 * 86_400 * 10**6
 
 
 def test_nothing_is_written_without_consent_or_without_space(originals, tmp_path, monkeypatch):

@@ -23,6 +23,7 @@ from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.minio_drives import MOVE_FILE, OWN_FOLDER, SYSTEM_FOLDER
+from objstore.runtime.process import current
 
 _COPY, _CONTINUE = "copy", "continue"
 _MODES = (
@@ -31,6 +32,9 @@ _MODES = (
     | {PARTIAL: (_COPY, True), _CONTINUE: (_CONTINUE, True), MOVE: (MOVE, False), MOVE_PARTIAL: (MOVE, True)}
 )
 """The kind of import for each value of the variable, and whether it accepts that items are left out."""
+_TAKEOVER_S_MAX = 365 * 86_400
+"""The start time that systemd is asked to allow. A takeover lasts as long as its data needs, and it cannot renew a
+shorter time from a thread, because this process forks the cluster."""
 _ELSEWHERE = "start objstore on empty drives, and copy the data with objstore import"
 
 
@@ -126,6 +130,7 @@ class PendingImport:
         from objstore.cli.minio.copying import TakeoverRun, copy_all
         from objstore.cli.minio.moving import move_all
 
+        current.notify_systemd(f"EXTEND_TIMEOUT_USEC={_TAKEOVER_S_MAX * 1_000_000}")
         run = TakeoverRun(self.files, directory, options, terminal, declaration, self.accepts_losses)
         try:
             with run.responding():
