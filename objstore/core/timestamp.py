@@ -21,6 +21,8 @@ from time import gmtime
 
 TICKS_PER_SECOND = 100_000
 MAX_TICKS = 9_999_999_999 * TICKS_PER_SECOND + 99_999
+LAST_DATE_S = 253_402_300_799
+"""The last second of the year 9999, after which no date can be written."""
 MAX_OFFSET = (1 << 64) - 1
 _INVERSION = 999_999_999_999_999
 

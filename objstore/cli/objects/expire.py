@@ -13,6 +13,7 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.location import RemoteLocation
 from objstore.client.transfer.object_info import user_headers
+from objstore.wire.expiry_queue import MAX_DELETE_AT
 
 EXAMPLE = """\
 example:
@@ -37,7 +38,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not arguments.place.name:
         raise CommandError("expire needs s3://BUCKET/KEY", code=USAGE)
     try:
-        at_s = None if arguments.when == _NEVER else expiry(arguments.when, time.time())
+        at_s = None if arguments.when == _NEVER else expiry(arguments.when, time.time(), MAX_DELETE_AT)
     except ValueError as error:
         raise CommandError(f"{error}; or never", code=USAGE) from None
     return with_account(arguments, terminal, lambda account: _expire(account, arguments.place, at_s, terminal))

@@ -13,7 +13,7 @@ from __future__ import annotations
 from calendar import timegm
 from collections.abc import Callable
 from dataclasses import dataclass
-from email.utils import parsedate
+from email.utils import parsedate_tz
 from enum import Enum
 
 WRITE_CONDITIONS = ("if-match", "if-none-match", "if-unmodified-since")
@@ -100,11 +100,11 @@ def parse_http_date(text: str) -> int | None:
 
     Returns None for any other text, and the header is then ignored.
     """
-    fields = parsedate(text)
+    fields = parsedate_tz(text)
     if fields is None:
         return None
     try:
-        return timegm(fields)
+        return timegm(fields[:6]) - (fields[9] or 0)
     except ValueError, OverflowError:
         return None
 

@@ -14,7 +14,7 @@ from objstore.core.http.headers import is_true
 from objstore.core.listing import OF_VERSIONS, POSITION, VERSION_ID_KEY, Selection
 from objstore.core.names import RESERVED, ClientPath
 from objstore.core.row_etag import joined, split
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import MAX_TICKS, Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.version_names import NULL, parse_id, with_id
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
@@ -109,7 +109,9 @@ def _query(given: Mapping[str, str], at: Timestamp | None, *, is_within_key: boo
     query, reverse = {**given, OF_VERSIONS: "true", "format": "json"}, is_true(given.get("reverse"))
     marker, end_marker = given.get("marker", ""), given.get("end_marker", "")
     if at is not None:
-        query["marker"] = entry_name(marker, Timestamp(max(at.ticks - 1, 0) if reverse else at.ticks + 1))
+        query["marker"] = entry_name(
+            marker, Timestamp(max(at.ticks - 1, 0) if reverse else min(at.ticks + 1, MAX_TICKS))
+        )
     elif marker and not (is_within_key or reverse or _folder_of(given, marker) == marker):
         query["marker"] = after_entries(marker)
     if end_marker and reverse:

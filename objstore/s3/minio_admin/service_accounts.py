@@ -22,6 +22,7 @@ from objstore.authz.iam.directory import (
     IamServiceAccount,
 )
 from objstore.authz.iam.service import AccessKeyTaken
+from objstore.core.timestamp import LAST_DATE_S
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.iam.actions.users import new_id, new_secret
@@ -39,7 +40,6 @@ _POLICY_BYTES_MAX = 4096
 _TEXT = re.compile(r"[^\x00-\x1f\x7f\ud800-\udfff]{0,256}")
 _OF_OWNERS = [AWS_POLICY_ARN + name for name in ("AdministratorAccess", "consoleAdmin")]
 _NEVER = "1970-01-01T00:00:00Z"
-_LAST_S = 253402300799
 """The end of the year 9999."""
 
 
@@ -124,7 +124,7 @@ def _expiry(call: AdminCall, text: str) -> int | None:
         found = datetime.fromisoformat(text or _NEVER)
     except ValueError:
         found = None
-    if found is None or found.tzinfo is None or found.timestamp() > _LAST_S:
+    if found is None or found.tzinfo is None or (found := found.replace(microsecond=0)).timestamp() > LAST_DATE_S:
         raise invalid("The expiry must be a time with a zone, such as 2030-01-31T00:00:00Z.")
     if found.timestamp() == 0 or found.year == 1:
         return None

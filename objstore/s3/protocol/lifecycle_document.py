@@ -208,7 +208,7 @@ def _date_s(parent: Element) -> int | None:
         seconds = moment.replace(tzinfo=moment.tzinfo or UTC).astimezone(UTC).timestamp()
     except ValueError, OverflowError:
         raise S3Error("MalformedXML", f"Date must be like 2030-01-31T00:00:00Z, not {text[:64]!r}.") from None
-    if seconds % DAY_S or seconds < 0:
+    if seconds % DAY_S or seconds < 0 or moment.microsecond:  # A float rounds the microseconds of a distant date.
         raise _invalid("Date", f"Date must be at midnight UTC and not before 1970, not {text[:64]}.")
     return int(seconds)
 

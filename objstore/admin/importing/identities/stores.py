@@ -30,6 +30,7 @@ from objstore.admin.importing.minio_admin import MinioAdmin, parsing
 from objstore.authz.iam.aws_policies import MINIO_POLICIES
 from objstore.authz.policy.minio_policies import PolicyJson, effect_of, identity_policy
 from objstore.client.errors import ClientError, RequestRefused
+from objstore.core.timestamp import LAST_DATE_S
 from objstore.s3.minio_admin.policies import minio_form
 
 _TABLES = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings", "stsuser_mappings")
@@ -174,7 +175,7 @@ def _is_on(status: str) -> bool:
 
 def _seconds(expiry: str | None) -> int:
     """MinIO writes 1970 or the year 1 for a key that never expires."""
-    return max(int(datetime.fromisoformat(expiry).timestamp()), 0) if expiry else 0
+    return min(max(int(datetime.fromisoformat(expiry).timestamp()), 0), LAST_DATE_S) if expiry else 0
 
 
 def _text(value: object) -> str:
