@@ -31,6 +31,12 @@ def items(volume):
     return sorted(line.partition(": ")[0].partition(" (")[0] for line in listed(volume))
 
 
+def other_versions(client):
+    """Returns the rows of the bucket `versions`, except those of the key that a continuation completes."""
+    rows = client.get("/versions?versions").xml
+    return [[each.text for each in row] for row in rows if row.findtext("Key") not in (None, "newest")]
+
+
 def test_links_are_imported_or_reported_and_so_are_the_other_omissions(container, tmp_path):
     volume = Volume(tmp_path / "minio", FOUR)
     with volume.served() as minio:
@@ -83,7 +89,7 @@ def test_a_continuation_adds_only_listed_items_where_no_client_has_been(containe
         for name in ("ann", "bob"):
             store.add_user(name, "readonly")
         store.add_key("root", "roots-key")
-        served = histories(minio, buckets=("versions", "whole"))
+        served = histories(minio, buckets=("whole",))
     damaged = [drive / "plain" / key / "xl.meta" for key in plain] + list(drive.glob("versions/*/*/part.1"))
     damaged += [drive / f".minio.sys/buckets/{name}/.metadata.bin/xl.meta" for name in ("whole", "taken", "dropped")]
     for path in damaged:
@@ -94,13 +100,14 @@ def test_a_continuation_adds_only_listed_items_where_no_client_has_been(containe
         ok(root.put("/plain/replaced", b"from a client"))
         for target in ("/plain/deleted", "/plain/imported", "/versions/marked"):
             ok(root.delete(target))
-        version = root.head("/versions/pruned").headers["x-amz-version-id"]
+        assert root.head("/versions/newest").status == 503
+        version = root.get("/versions?versions&prefix=pruned").texts("Version/VersionId")[-1]
         ok(root.delete(f"/versions/pruned?versionId={version}"))
         ok(root.put("/taken"))
         ok(root.put("/dropped"))
         ok(root.delete("/dropped"))
         Store(container.address, "other", tmp_path / "new-mc").mc("admin user remove @ bob")
-        before = histories(root, buckets=("plain", "versions"))
+        before = history(root, "plain"), other_versions(root)
     for path in damaged:
         if "still-damaged" not in path.parts:
             flip(path, 60)
@@ -109,8 +116,12 @@ def test_a_continuation_adds_only_listed_items_where_no_client_has_been(containe
     ended_s, first = ended.stat().st_mtime, items(volume)
     os.utime(ended, (ended_s - 8 * 86_400,) * 2)
     with container.running("server", volume.source, **other_root, **{VARIABLE: "continue"}):
-        assert histories(container.client("other", KEY), buckets=before) == before
-        assert "plain/untouched: the import is older than reclaim_age" in container.output and items(volume) == first
+        root = container.client("other", KEY)
+        assert (history(root, "plain"), other_versions(root)) == before
+        assert "plain/untouched: the import is older than reclaim_age" in container.output
+        # Its placeholder proves that no client has deleted this key.
+        assert root.get("/versions/newest").body == content(200_000)
+        assert items(volume) == [each for each in first if each != "versions/newest"]
     os.utime(ended, (ended_s,) * 2)
 
     with container.running("server", volume.source, **ROOT, **{VARIABLE: "continue"}):
@@ -119,9 +130,7 @@ def test_a_continuation_adds_only_listed_items_where_no_client_has_been(containe
         assert bodies == dict.fromkeys(("untouched", "a: b"), hash(b"from MinIO")) | {
             "replaced": hash(b"from a client")
         }
-        expected = [row for row in before["versions"] if row["key"] != "newest"]
-        expected += [row for row in served["versions"] if row["key"] == "newest"]
-        assert history(root, "versions") == sorted(expected, key=lambda row: row["key"])
+        assert other_versions(root) == before[1]
         assert history(root, "whole") == served["whole"] and history(root, "taken") == []
         assert root.head("/dropped").status == 404
         readers = [name for name in ("ann", "bob", "roots-key") if store.reads(name, "/plain/untouched")]

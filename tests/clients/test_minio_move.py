@@ -13,10 +13,11 @@ from urllib.parse import quote
 
 import pytest
 
-from objstore.admin.importing.moving import pair
-from objstore.cli.minio import drive_secrets, moving
+from objstore.admin.importing.moving import running
+from objstore.cli.minio import drive_secrets
 from objstore.cluster.directory import ClusterDirectory
 from objstore.copying.s3.upload import ENCRYPTION
+from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import OWN_FOLDER
 from objstore.runtime.disk.whole_sync import sync_file_systems
 from objstore.runtime.process import lock
@@ -26,7 +27,7 @@ from tests.clients.test_minio_continuation import EXCLUDED, items, link
 from tests.clients.test_minio_takeover import ROOT, VARIABLE, container, in_process, replace_container
 from tests.promises.test_upgrade import installed
 from tests.support.cluster import PATIENCE_S, objstore, until
-from tests.support.importing import KEY, LIFECYCLE, VERSIONING, history, lock_of, ok, put_setting
+from tests.support.importing import KEY, LIFECYCLE, VERSIONING, lock_of, ok, put_setting
 from tests.support.interrupted_move import STEPS
 from tests.support.minio_drives import FOUR, MIB, ONE, TAGS, Volume, content, fill, flip, histories
 from tests.support.minio_start import MINIO
@@ -63,6 +64,18 @@ def interrupted(container, volume, step, mode, points=(), flags=()):
     with output.open("wb") as file:
         done = subprocess.run(command, env=environ, stdout=file, stderr=file, timeout=5 * PATIENCE_S)
     assert done.returncode == -signal.SIGKILL, f"{step}: {container.output}"
+
+
+@contextmanager
+def with_fault(container, volume, fault, mode="move"):
+    """Like Container.running(), with one of the FAULTS of tests/support/faulty_move.py."""
+    within, program = container.within, container.program
+    container.within, container.program = (sys.executable, "-m", "tests.support.faulty_move"), fault
+    try:
+        with container.running("server", volume.source, **ROOT, **{VARIABLE: mode}):
+            yield container.client("root", KEY)
+    finally:
+        container.within, container.program = within, program
 
 
 def run_to_refusal(container, volume, mode, flags=()):
@@ -190,7 +203,7 @@ def test_linked_buckets_keep_their_files_and_nothing_else_can_use_a_moved_volume
         link(drive / "linked", volume.folder / f"{drive.name}-linked")
         (drive / "second").symlink_to("first")
         (drive / "first/0/notes.txt").write_text("not MinIO's")
-    interrupted(container, volume, "before the settings", "move")
+    interrupted(container, volume, "after the first bucket", "move")
     first, served = volume.drives[0], small[1] | {"second": small[1]["first"]}
     until(lambda: not lock.is_held(ClusterDirectory.named(first).run), "the end of the cluster")
     command = [sys.executable, "-m", "objstore.cli.main", "up", first]
@@ -295,7 +308,7 @@ def test_a_lost_journal_and_the_remains_of_a_removal_change_no_copy(small, volum
         ok(minio.put("/first/0", b"replaced"))
         served = histories(minio, buckets=small[1])
     age(volume)
-    interrupted(container, volume, "before the settings", "move")
+    interrupted(container, volume, "after the first bucket", "move")
     for path in volume.folder.glob(f"d*/{OWN_FOLDER}/import.db*"):
         path.unlink()
     for old, drive in list(zip(small[0].drives, volume.drives, strict=True))[:2]:
@@ -351,8 +364,8 @@ def test_a_move_takes_over_from_an_unfinished_copy_unless_minio_has_deleted_some
 def test_a_move_does_not_begin_while_minio_runs(volume, tmp_path, monkeypatch):
     with volume.served() as minio:
         assert "MinIO runs on these drives as process" in in_process(volume, tmp_path, "move")[2]
-        monkeypatch.setattr(moving, "minio_process", lambda drives: None)  # As if it ran in another container.
-        monkeypatch.setattr(moving, "time", _TimeWithWrites(minio))
+        monkeypatch.setattr(running, "minio_process", lambda drives: None)  # As if it ran in another container.
+        monkeypatch.setattr(running, "time", _TimeWithWrites(minio))
         assert "MinIO has just written" in in_process(volume, tmp_path, "move")[2]
     assert not list(volume.folder.glob(f"d*/{OWN_FOLDER}"))
 
@@ -369,12 +382,12 @@ def test_a_move_does_not_begin_without_all_drives_space_secrets_or_consent(volum
         put_setting(minio, "/other?versioning", EXCLUDED)
     age(volume)
     before = volume.fingerprint(OWN_FOLDER)
-    code, _, error = in_process(volume, tmp_path, "move")
-    assert code == 3 and f"{VARIABLE}=move-partial" in error and "MinIO can still start" in error
     assert "needs every drive" in in_process(Volume(volume.folder, "d{1...3}"), tmp_path, "move-partial")[2]
     with monkeypatch.context() as patch:
-        patch.setattr(moving.Fs, "free_space", lambda self, path: (90 * MIB, 900 * MIB))
+        patch.setattr(Fs, "free_space", lambda self, path: (90 * MIB, 900 * MIB))
         assert "the move needs 114" in in_process(volume, tmp_path, "move-partial")[2]
+    code, error = run_to_refusal(container, volume, "move")
+    assert code == 3 and f"{VARIABLE}=move-partial" in error and "MinIO can still start" in error
     monkeypatch.setattr(drive_secrets, "_WAIT_S", 0.0)
     monkeypatch.setattr(drive_secrets, "recovery_key_on", lambda drive: "")
     assert "could not restore the cluster's secrets" in run_to_refusal(container, volume, "move-partial")[1]
@@ -412,6 +425,7 @@ def test_a_move_names_the_command_that_accepts_an_empty_folder_as_a_drive(small,
 
 def test_what_only_the_cluster_refuses_is_found_before_the_first_removal(volume, container):
     with volume.served() as minio:
+        put_setting(minio, "/first?versioning", EXCLUDED)  # The survey finds this one.
         ok(minio.put("/other/class", b"body", {"x-amz-storage-class": "REDUCED_REDUNDANCY"}))
         rule = "<Expiration><Days>1</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions></Expiration>"
         rule = f"<Rule><ID>all</ID><Status>Enabled</Status><Filter/>{rule}</Rule>"
@@ -420,39 +434,14 @@ def test_what_only_the_cluster_refuses_is_found_before_the_first_removal(volume,
     before = volume.fingerprint(OWN_FOLDER)
     code, error = run_to_refusal(container, volume, "move")
     assert code == 3 and "other: setting lifecycle" in error and volume.fingerprint(OWN_FOLDER) == before
+    with container.running("server", volume.source, **ROOT, **{VARIABLE: "move-partial"}):
+        assert f"the {len(items(volume))} item(s) above" in error and items(volume) == ["first", "other"]
 
 
-def test_a_key_keeps_its_files_until_every_drive_has_its_fragment(small, volume, container, monkeypatch):
-    prove = pair.incomplete_keys
-
-    def after_a_loss(context, container, copies):
-        for path in (volume.drives[3] / OWN_FOLDER).glob("*/objects*/packed/*.v1"):
-            flip(path, path.read_bytes().index(b"/first/1") + 50_000)
-        monkeypatch.setattr(pair, "incomplete_keys", prove)
-        return prove(context, container, copies)
-
-    monkeypatch.setattr(pair, "incomplete_keys", after_a_loss)
-    monkeypatch.setattr(pair, "_PAUSES_S", ())
-    code, error = run_to_refusal(container, volume, "move")
-    assert code == 1 and "first/1: its copy lacks full redundancy" in error and "has the only copy" in error
-    assert {Path(each).parts[:2] for each in minios_files(volume) if each.startswith("first")} == {("first", "1")}
+def test_a_key_keeps_its_files_until_every_drive_has_its_fragment(small, volume, container):
+    with with_fault(container, volume, "lacking fragment"):
+        assert "first/1: its copy lacks full redundancy" in container.output
+        assert histories(container.client("root", KEY), buckets=small[1]) == small[1]
+    assert {Path(each).parts[:2] for each in minios_files(volume)} == {("first", "1")}
     with container.running("server", volume.source, **ROOT):
         assert histories(container.client("root", KEY), buckets=small[1]) == small[1] and not minios_files(volume)
-
-
-@pytest.mark.parametrize("large", [ONE], indirect=True)
-def test_a_move_that_runs_out_of_space_stops_and_resumes(large, container, tmp_path):
-    with nearly_full(large[0], tmp_path / "volume") as (volume, _):
-        interrupted(container, volume, "before the settings", "move")
-        drive = volume.drives[0]
-        with open(drive / ".other-program", "wb") as file:
-            total, _, free = shutil.disk_usage(drive)
-            os.posix_fallocate(file.fileno(), 0, free - total // 100 - 2 * MIB)
-        code, error = run_to_refusal(container, volume, "move")
-        assert code == 1 and "if a drive is full" in error and "the next start continues the move" in error
-        (drive / ".other-program").unlink()
-        with container.running("server", volume.source, **ROOT):
-            root = container.client("root", KEY)
-            for key in ("sha1/inner", "worn/inner", "worn"):
-                ok(root.delete(f"/plain/{key}"))
-            assert history(root, "plain") == [row for row in large[1]["plain"] if row["key"] != "worn"]

@@ -28,7 +28,8 @@ class CannotMount(pytest.skip.Exception):
 class Mount:
     """A file system at `point`, which is created if necessary.
 
-    kind: tmpfs, which loses its data when unmounted, or ext4 on a loop device, whose image is kept.
+    kind: tmpfs, which loses its data when unmounted, or ext4 on a loop device, whose image is kept. For any
+        other kind, the caller creates the image.
     inodes: The number of inodes of a tmpfs.
     """
 
@@ -69,7 +70,8 @@ class Mount:
             options = f"size={self._size_bytes}" + (f",nr_inodes={self._inodes}" if self._inodes else "")
             _run(["mount", "-t", "tmpfs", "-o", options, "none", str(self.point)])
         else:
-            _run(["mount", "-o", "loop,errors=continue", str(self.image), str(self.point)])
+            options = "loop,errors=continue" if self._kind == "ext4" else "loop"
+            _run(["mount", "-o", options, str(self.image), str(self.point)])
 
     def unmount(self) -> None:
         """Unmounts immediately, even with open files, as when a drive is pulled."""

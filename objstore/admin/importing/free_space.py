@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
@@ -17,11 +18,17 @@ from objstore.admin.importing.takeover_files import MANUAL, MOVE, VARIABLE
 from objstore.core.sizes import describe_size
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.shared_space import SpacePool
+from objstore.runtime.disk.whole_sync import sync_file_systems
 
 _VERSION_BYTES = 4096
 """An allowance for each replica or fragment of a version: its metadata, its rows in listings and the import's state."""
 _RESERVE = 0.02
 """The share of a file system that must stay free. It is twice the servers' default, since drives fill unevenly."""
+_SERVERS_RESERVE = 0.01
+_MARKER_BYTES = 10 << 10
+"""A damage marker has two folders, and its placeholder has a row."""
+_POLL_S = 0.5
 _DRIVE_BYTES = 24 << 20
 """What an empty drive takes: the packed engine's reserve, the databases, the configuration and the logs."""
 _LISTED_BYTES = 512
@@ -49,7 +56,7 @@ def check_free_space(drives: Sequence[Path], versions: int, size_bytes: int, red
         f"this ends the way back to MinIO (see {MANUAL})"
     )
     try:
-        for folders in _by_device(drives).values():
+        for folders in _by_pool(drives).values():
             _require_space(folders, share_bytes * len(folders), "import", advice)
     except OSError as error:
         raise TakeoverError(f"{error.filename}: the free space is unknown ({error.strerror})") from None
@@ -65,13 +72,14 @@ class MoveSpace:
     """
 
     def __init__(self, minios: Sequence[Path], drives: Sequence[Path], redundancy: Redundancy) -> None:
-        self._minios = {each: each.stat().st_dev for each in minios}
+        self._minios = {each: SpacePool.of(each) for each in minios}
         self._factor, self._copies = redundancy
         self._drive_count = len(drives)
-        self._by_device = _by_device(drives)
-        self._growth: dict[tuple[int, bool], float] = defaultdict(float)
+        self._by_pool = _by_pool(drives)
+        self._growth: dict[tuple[str, bool], float] = defaultdict(float)
         """By file system, separately for the keys that grow and that shrink in total."""
         self._largest_bytes, self._versions = 0.0, 0
+        self._may_lag = True
         self._is_elsewhere = cache(partial(is_elsewhere, minios))
 
     def add(self, bucket: str, key: VolumeKey) -> None:
@@ -80,24 +88,25 @@ class MoveSpace:
         stored_bytes = (
             sum(each.size_bytes for each in versions) * self._factor + objects * self._copies * _VERSION_BYTES
         )
-        growth = {device: stored_bytes * len(own) / self._drive_count for device, own in self._by_device.items()}
+        growth = {pool: stored_bytes * len(own) / self._drive_count for pool, own in self._by_pool.items()}
         if versions and len(versions) == len(key.versions) and not self._is_elsewhere(bucket):
             directories = [each.layout.folder for each in versions if each.layout]
-            for drive, device in self._minios.items():
-                growth[device] = growth.get(device, 0) - freed_bytes(drive, bucket, key.name, directories)
-        for device, size_bytes in growth.items():
-            self._growth[device, sum(growth.values()) > 0] += size_bytes
+            for drive, own in self._minios.items():
+                growth[own.name] = growth.get(own.name, 0) - freed_bytes(drive, own, bucket, key.name, directories)
+        for pool, size_bytes in growth.items():
+            self._growth[pool, sum(growth.values()) > 0] += size_bytes
         self._largest_bytes = max(self._largest_bytes, stored_bytes)
         self._versions += len(versions)
 
     def check(self) -> None:
         """Raises TakeoverError or OSError."""
-        for device, folders in self._by_device.items():
-            growth_bytes = sum(max(self._growth[device, grows], 0) for grows in (True, False))
+        for pool, folders in self._by_pool.items():
+            growth_bytes = sum(max(self._growth[pool, grows], 0) for grows in (True, False))
             peak_bytes = self._largest_bytes * self._largest_share(folders)
             own_bytes = _DRIVE_BYTES * len(folders) + _LISTED_BYTES * self._versions
             cause = (
-                f"the data grows by {describe_size(growth_bytes)} with objstore's redundancy and metadata, and the "
+                f"the data grows by {describe_size(growth_bytes)} with objstore's redundancy and metadata, and with "
+                f"the files that snapshots or links keep; the "
                 f"copy of the largest key takes {describe_size(peak_bytes)} before its files are removed"
             )
             _require_space(folders, growth_bytes + peak_bytes + own_bytes, "move", cause)
@@ -105,10 +114,38 @@ class MoveSpace:
     def room_bytes(self) -> int:
         """Returns the size of the objects whose copies take at most half of what is free now. Raises OSError."""
         limits = [float(_BATCH_BYTES_MAX)]
-        for folders in self._by_device.values():
-            free_bytes, total_bytes = Fs().free_space(str(_existing(folders[0])))
+        for folders in self._by_pool.values():
+            free_bytes, total_bytes = _free_space(folders)
             limits.append((free_bytes - total_bytes * _RESERVE) / 2 / self._factor / self._largest_share(folders))
         return int(min(limits))
+
+    def stored_bytes(self, size_bytes: int) -> int:
+        return int(size_bytes * self._factor)
+
+    def has_room_for(self, size_bytes: int) -> bool:
+        """Returns whether the servers would accept objects of this size now. Raises OSError."""
+        if not self._has_room(size_bytes * self._factor, _SERVERS_RESERVE) and self._may_lag:
+            sync_file_systems(self._minios)  # Some file systems count removed files as free only afterwards.
+        self._may_lag = self._has_room(size_bytes * self._factor, _SERVERS_RESERVE)
+        return self._may_lag
+
+    def await_room(self, size_bytes: int, patience_s: float) -> bool:
+        """Returns whether has_room_for() has become true in time. Raises OSError."""
+        deadline_s = time.monotonic() + patience_s
+        while not (has_room := self.has_room_for(size_bytes)) and time.monotonic() < deadline_s:
+            time.sleep(_POLL_S)
+        return has_room
+
+    def has_room_for_markers(self, count: int) -> bool:
+        """Returns whether the placeholders of so many versions leave most of the servers' reserve. Raises OSError."""
+        return self._has_room(count * self._copies * _MARKER_BYTES, _SERVERS_RESERVE * 0.6)
+
+    def _has_room(self, stored_bytes: float, reserve: float) -> bool:
+        for folders in self._by_pool.values():
+            free_bytes, total_bytes = _free_space(folders)
+            if stored_bytes * self._largest_share(folders) > free_bytes - total_bytes * reserve:
+                return False
+        return True
 
     def _largest_share(self, folders: Sequence[Path]) -> float:
         """Returns how much of an object's replicas or fragments can be on these drives."""
@@ -121,7 +158,7 @@ def _require_space(folders: Sequence[Path], size_bytes: float, what: str, more: 
     what: The name of the operation in the message.
     more: The message's second line.
     """
-    free_bytes, total_bytes = Fs().free_space(str(_existing(folders[0])))
+    free_bytes, total_bytes = _free_space(folders)
     needed = int(size_bytes + total_bytes * _RESERVE)
     if needed > free_bytes and (needed := needed - sum(map(_used_bytes, folders))) > free_bytes:
         raise TakeoverError(
@@ -131,11 +168,16 @@ def _require_space(folders: Sequence[Path], size_bytes: float, what: str, more: 
         )
 
 
-def _by_device(drives: Sequence[Path]) -> dict[int, list[Path]]:
-    found: dict[int, list[Path]] = defaultdict(list)
+def _by_pool(drives: Sequence[Path]) -> dict[str, list[Path]]:
+    found: dict[str, list[Path]] = defaultdict(list)
     for drive in drives:
-        found[_existing(drive).stat().st_dev].append(drive)
+        found[SpacePool.of(_existing(drive)).name].append(drive)
     return found
+
+
+def _free_space(folders: Sequence[Path]) -> tuple[int, int]:
+    """Returns the free and the total bytes of a pool. A quota can give one of its datasets less than the others."""
+    return min(Fs().free_space(str(_existing(each))) for each in folders)
 
 
 def _existing(path: Path) -> Path:

@@ -86,6 +86,9 @@ class ImportJournal:
     def close(self) -> None:
         self._connection.close()
 
+    def is_intact(self) -> bool:
+        return self._rows("PRAGMA quick_check(1)", ()) == [("ok",)]
+
     # Records of writes
 
     def records(self, bucket: str, key: str) -> list[ImportRecord]:

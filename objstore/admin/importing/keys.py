@@ -13,7 +13,7 @@ from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.client.errors import ClientError, Stopped
 from objstore.copying.errors import is_transient
 from objstore.copying.version import ListedObject
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import MAX_TICKS, Timestamp
 from objstore.core.version_names import NULL
 
 FOREIGN = "the destination has other data under this key, which the import did not write; delete or rename it there"
@@ -112,7 +112,7 @@ class KeyImport:
                 # Versions can only be appended, so those that follow a newly copied one are copied again.
                 if copy is None or has_written:
                     earlier = record
-                    newest_ticks = max(version.ticks, newest_ticks + 1)
+                    newest_ticks = min(max(version.ticks, newest_ticks + 1), MAX_TICKS)
                     record = self._copy(version, Timestamp(newest_ticks), surplus, adopted)
                     surplus += [earlier] if earlier is not None else []
                     has_written = True

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
-from objstore.admin.importing.report import ImportProblem
 from objstore.copying.errors import NotCopyable
 from objstore.copying.version import ListedObject
 from objstore.core.timestamp import Timestamp
@@ -122,23 +121,6 @@ class RestrictingPair(Protocol):
         """Copies whatever restricts access, and returns what it could not copy. No object may be copied if it raises.
 
         The pass calls it after the listings, so that the restrictions are at least as recent as each listed version.
-        """
-
-
-@runtime_checkable
-class ReleasingPair(Protocol):
-    """A BucketPair that removes keys from the source. Every listed key is in a batch, even if it needs no copy."""
-
-    def batches(self, keys: Iterable[str]) -> Iterator[Sequence[str]]:
-        """The pass takes the next batch only after release()."""
-
-    def release(
-        self, problems: Mapping[str, Sequence[ImportProblem]], failure: ImportProblem | None
-    ) -> Mapping[str, Sequence[ImportProblem]]:
-        """Removes the keys that have no problem, and returns the problems of those that stay.
-
-        problems: Those of each key of the batch whose work has ended.
-        failure: That of a key whose retries are used up. The method then raises, after it has released the others.
         """
 
 

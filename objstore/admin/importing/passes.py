@@ -11,7 +11,7 @@ from typing import Protocol
 
 from objstore.admin.importing.journal import DESTINATION, SOURCE, ImportJournal
 from objstore.admin.importing.keys import KeyImport
-from objstore.admin.importing.model import BucketPair, HidingPair, ReadingAheadPair, ReleasingPair, RestrictingPair
+from objstore.admin.importing.model import BucketPair, HidingPair, ReadingAheadPair, RestrictingPair
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.client.errors import ClientError, Stopped
@@ -188,7 +188,7 @@ class ImportPass:
         is_waiting, failures = False, 0
         due = pair.read_ahead(journal.work()) if isinstance(pair, ReadingAheadPair) else journal.work()
         keys = takewhile(lambda _: failures < _FAILURES_MAX, due)
-        for work in (self._released if isinstance(pair, ReleasingPair) else self._copied)(pair, keys, rechecks):
+        for work in self._copied(pair, keys, rechecks):
             failures = failures + 1 if work.has_given_up or failures >= _FAILURES_MAX else 0
             if work.is_waiting and may_wait:
                 is_waiting, work.problems, work.counts.failed = True, [], 0
@@ -207,23 +207,6 @@ class ImportPass:
             while not done.empty():
                 yield done.get()
 
-    def _released(self, pair: BucketPair, keys: Iterable[str], rechecks: bool) -> Iterator[KeyImport]:
-        """Like _copied(), but a key's work ends with the release of its batch."""
-        assert isinstance(pair, ReleasingPair)
-        ended: list[KeyImport] = []
-        failures: list[ImportProblem] = []
-        for batch in pair.batches(keys):
-            for work in self._copied(pair, takewhile(lambda _: not failures, batch), rechecks):
-                if work.has_given_up:
-                    failures.append(work.problems[-1])
-                else:
-                    ended.append(work)
-            kept = pair.release({each.key: each.problems for each in ended}, next(iter(failures), None))
-            for work in ended:
-                work.problems = list(kept.get(work.key, ()))
-                yield work
-            ended.clear()
-
     def _counted(self, pair: BucketPair, versions: Iterable[ListedObject]) -> Iterator[ListedObject]:
         for count, version in enumerate(versions):
             if not count % 1000:
@@ -233,7 +216,6 @@ class ImportPass:
     def _keys_with_work(
         self, pair: BucketPair, counts: ImportCounts, progress: TransferProgress, *, rechecks: bool
     ) -> Iterator[str]:
-        is_releasing = isinstance(pair, ReleasingPair)
         for key in self.journal.keys(pair.name):
             plan = self._plan(pair, key)
             missing = plan.missing
@@ -241,7 +223,7 @@ class ImportPass:
                 self.observer.notice(f"{pair.name}: the source's version ids are not kept, because {reason}")
             counts.unchanged += len(plan.versions) - len(missing)
             counts.foreign_keys += plan.has_foreign
-            if is_releasing or plan.has_work(rechecks=rechecks):
+            if plan.has_work(rechecks=rechecks):
                 progress.files += 1
                 progress.size_bytes += sum(version.size_bytes for version in missing)
                 yield key

@@ -5,7 +5,7 @@ Only `objstore server` needs this, because only it imports into a cluster that h
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
@@ -18,7 +18,7 @@ from objstore.admin.check.spool import CheckSpool, CheckState
 from objstore.client.errors import ClientError
 from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import Cluster
-from objstore.core.entries import whole_key
+from objstore.core.entries import key_of, whole_key
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import AFTER_IDS
 from objstore.http.client.peer_identity import calling_as
@@ -41,21 +41,22 @@ class StoredKeys:
 
         return self.run(read)
 
-    def has_deletion(self, account: str, bucket: str, key: str) -> bool:
-        """Returns whether a key or one of its versions has been deleted within reclaim_age."""
+    def deleted_keys(self, account: str, bucket: str, keys: Sequence[str]) -> set[str]:
+        """Returns those of some sorted keys that have been deleted within reclaim_age, wholly or in a version."""
 
-        def read(context: CheckContext) -> bool:
-            listings = context.listings
+        def read(context: CheckContext) -> set[str]:
+            listings, found = context.listings, set[str]()
             (root,) = listings.states([f"{account}/{bucket}"]).values()
-            for state in listings.states({root.path, *root.databases_of(key)}).values():
-                first: str | None = key
+            for state in listings.states(
+                {root.path, *(path for key in keys for path in root.databases_of(key))}
+            ).values():
+                first: str | None = keys[0]
                 while first is not None:
-                    replicas, first = listings.page(state.path, state.replicas, first, whole_key(key) + AFTER_IDS)
-                    if any(row.is_deleted for rows in replicas.values() for row in rows):
-                        return True
-            return False
+                    replicas, first = listings.page(state.path, state.replicas, first, whole_key(keys[-1]) + AFTER_IDS)
+                    found |= {key_of(row.name) for rows in replicas.values() for row in rows if row.is_deleted}
+            return found.intersection(keys)
 
-        return self.run(read)
+        return self.run(read) if keys else set()
 
     def run(self, work: Callable[[CheckContext], _T]) -> _T:
         silent = self._context.drives.silent

@@ -6,17 +6,41 @@ import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from enum import IntEnum
 from pathlib import Path
 
+from objstore.admin.importing.takeover_errors import TakeoverError
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.disk.minio_drives import END_FILE, MOVE_FILE, OWN_FOLDER, SYSTEM_FOLDER, is_fenced, is_minio_drive
+from objstore.runtime.disk.minio_drives import (
+    END_FILE,
+    HAS_GAP,
+    LOSSES_FILE,
+    MOVE_FILE,
+    OWN_FOLDER,
+    RETRY_FILE,
+    RETRY_NOTE,
+    SYSTEM_FOLDER,
+    is_fenced,
+    is_minio_drive,
+)
 
 VARIABLE = "OBJSTORE_IMPORT_MINIO"
 MANUAL = "doc/operations/import.md"
 COMPLETE, PARTIAL = "complete", "partial"
 MOVE, MOVE_PARTIAL = "move", "move-partial"
-_JOURNAL, _CONTINUED_JOURNAL, _LOSSES_FILE = "import.db", "continued.db", "not-imported"
+_JOURNAL, _CONTINUED_JOURNAL = "import.db", "continued.db"
+_SPARE_FILE, _SPARE_BYTES = "spare", 4 << 20
+"""The space with which a move can end, even if another program has filled the drive."""
+
+
+class Leftover(IntEnum):
+    """What a retry could still move. Each value may include the lower ones."""
+
+    NOTHING = 0
+    KEYS = 1
+    """Keys with placeholders, or with a copy that is not proven yet."""
+    GAP = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +104,40 @@ class TakeoverFiles:
         for folder in self.own:
             Fs().replace_file(str(folder / MOVE_FILE), f"{cluster} {cluster}\n".encode())
 
+    def take_spare(self) -> None:
+        for folder in self.own:
+            with suppress(OSError):  # Random bytes take their space on a file system that compresses.
+                Fs().replace_file(str(folder / _SPARE_FILE), os.urandom(_SPARE_BYTES))
+
+    def release_spare(self) -> None:
+        self._remove(_SPARE_FILE)
+
+    @property
+    def is_retry_due(self) -> bool:
+        return any(presence.is_usable_file(folder / RETRY_FILE) for folder in self.own)
+
+    def set_retry(self, leftover: Leftover) -> None:
+        """Raises TakeoverError."""
+        if leftover:
+            self._write(RETRY_FILE, HAS_GAP if leftover is Leftover.GAP else "")
+        else:
+            self._remove(RETRY_FILE)
+
+    def retry_notes(self) -> set[str]:
+        """Returns what an interrupted retry has written."""
+        notes = set()
+        for folder in self.own:
+            with suppress(OSError):
+                notes.add((folder / RETRY_NOTE).read_text(encoding="ascii", errors="replace"))
+        return notes
+
+    def write_retry_note(self, text: str) -> None:
+        """Raises TakeoverError."""
+        self._write(RETRY_NOTE, text)
+
+    def remove_retry_notes(self) -> None:
+        self._remove(RETRY_NOTE)
+
     def record(self, result: str) -> bool:
         """Returns whether any drive has the result. A changed result keeps the time at which the import has ended."""
         ended_ns = self.ended_ns
@@ -91,21 +149,31 @@ class TakeoverFiles:
                         os.utime(folder / END_FILE, ns=(ended_ns, ended_ns))
         return any(map(_result_on, self.own))
 
+    def end(self, losses: Sequence[str]) -> None:
+        """Records the result. `losses` has a line for each item that was not imported. Raises TakeoverError."""
+        if losses:
+            self.record_losses(losses)
+        if not self.record(PARTIAL if losses else COMPLETE):
+            raise TakeoverError(f"{self.own[0]}: the end of the import cannot be recorded")
+        if not losses:
+            self._remove(LOSSES_FILE)
+
+    def known_losses(self) -> list[str]:
+        """A full drive may have had no space for the list."""
+        with suppress(FileNotFoundError):
+            return self.losses()
+        return []
+
     def losses(self) -> list[str]:
         """Raises OSError."""
-        text = self._first(_LOSSES_FILE).read_text(encoding="utf-8-sig", errors="replace")
+        text = self._first(LOSSES_FILE).read_text(encoding="utf-8-sig", errors="replace")
         return list(filter(None, text.split("\n")))
 
     def record_losses(self, lines: Iterable[str]) -> None:
         content = "".join(f"{line}\n" for line in lines).encode()
         for folder in self.own:
             with suppress(OSError):
-                Fs().replace_file(str(folder / _LOSSES_FILE), content)
-
-    def forget_losses(self) -> None:
-        for folder in self.own:
-            with suppress(OSError):
-                Fs().unlink(str(folder / _LOSSES_FILE))
+                Fs().replace_file(str(folder / LOSSES_FILE), content)
 
     def end_continuation(self) -> None:
         """The journal's records would let a later continuation change what clients have been served meanwhile."""
@@ -123,10 +191,16 @@ class TakeoverFiles:
                 f"MinIO has run since the import, and objstore lacks whatever it has stored; keep {self._files} "
                 f"until you have copied that (see {MANUAL})"
             )
+        if self.is_retry_due:
+            retry = "every start" if self.is_moved else f"{VARIABLE}=continue"
+            return (
+                f"the import was partial, so {self._files} have the only copy of the items in "
+                f"{self._first(LOSSES_FILE)}; requests for such keys get 503, and {retry} tries them again"
+            )
         if self.result == PARTIAL:
             return (
                 f"the import was partial, so {self._files} have the only copy of the items in "
-                f"{self._first(_LOSSES_FILE)}; {VARIABLE}=continue tries them again"
+                f"{self._first(LOSSES_FILE)}; {VARIABLE}=continue tries them again"
             )
         return ""
 
@@ -148,6 +222,23 @@ class TakeoverFiles:
     def _files(self) -> str:
         first, *others = self.minios
         return f"MinIO's files in {first}{' and the other drives' * bool(others)}"
+
+    def _write(self, name: str, text: str) -> None:
+        """Writes a file durably to every drive that accepts it. Raises TakeoverError if none does."""
+        errors = []
+        for folder in self.own:
+            try:
+                Fs().replace_file(str(folder / name), text.encode())
+            except OSError as error:
+                errors.append(f"{folder / name}: {error.strerror}")
+        if len(errors) == len(self.own):
+            raise TakeoverError(errors[0])
+
+    def _remove(self, name: str) -> None:
+        for folder in self.own:
+            with suppress(OSError):
+                if Fs().unlink(str(folder / name)):
+                    Fs().sync_directory(str(folder))
 
     def _first(self, name: str) -> Path:
         paths = [folder / name for folder in self.own]

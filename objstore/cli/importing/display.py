@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict
 
@@ -31,9 +31,10 @@ class ImportDisplay:
     """
 
     def __init__(self, terminal: Terminal, *, is_json: bool, is_dry: bool, keeps_problems: bool = False) -> None:
-        """keeps_problems: Whether problem_lines collects the text of each problem, in order."""
+        """keeps_problems: Whether problem_lines collects each problem's text in order, and problem_keys its key."""
         self._keeps_problems = keeps_problems
         self.problem_lines: dict[str, None] = {}
+        self.problem_keys: set[tuple[str, str]] = set()
         self._terminal = terminal
         self._is_json, self._is_dry = is_json, is_dry
         self._shown: tuple[TransferProgress, ProgressLines] | None = None
@@ -84,6 +85,18 @@ class ImportDisplay:
         finally:
             self._shows_results = True
 
+    @contextmanager
+    def rehearsing(self) -> Iterator[None]:
+        """Leaves out the counts of a pass, and forgets its problems afterwards."""
+        foreseen = dict(self.problem_lines)
+        with self.without_results():
+            yield
+        self.problem_lines = foreseen
+
+    def begin(self, verb: str, totals: Mapping[str, tuple[int, int]]) -> None:
+        """Shows the progress over all buckets from now on. The arguments are those of OverallProgress."""
+        self.overall = OverallProgress(verb, totals)
+
     def foresee(self, problem: ImportProblem) -> None:
         """Shows a problem before the first pass, and not again when a pass meets it."""
         self.problem(problem)
@@ -91,13 +104,15 @@ class ImportDisplay:
             self._foreseen.add(problem)
 
     def problem(self, problem: ImportProblem) -> None:
-        if problem in self._foreseen:
-            return
         where = "/".join(filter(None, (problem.bucket, problem.key)))
         version = f" (version {problem.version})" if problem.version not in ("", NULL) else ""
         line = printable(f"{where}{version}: {problem.reason}")
         if self._keeps_problems:
             self.problem_lines[line] = None
+            if problem.bucket and problem.key:
+                self.problem_keys.add((problem.bucket, problem.key))
+        if problem in self._foreseen:
+            return
         if self._is_json:
             self._event({"type": "problem", **problem._asdict()}, "")
             return

@@ -5,26 +5,23 @@ from __future__ import annotations
 import argparse
 import os
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Self
+from typing import Self
 
 from objstore.admin.importing.drives.client import DriveS3
 from objstore.admin.importing.drives.identities import drive_identities
-from objstore.admin.importing.drives.pair import DriveBucketPair
+from objstore.admin.importing.drives.pair import DriveBucketPair, DriveStores
 from objstore.admin.importing.drives.survey import VolumeSurvey
-from objstore.admin.importing.drives.volume import MinioVolume, VolumeKey
+from objstore.admin.importing.drives.volume import MinioVolume
 from objstore.admin.importing.identities.entries import StoreIdentities
 from objstore.admin.importing.identities.passes import copy_identities
-from objstore.admin.importing.minio_admin import MinioAdmin
 from objstore.admin.importing.model import BucketPair
 from objstore.admin.importing.passes import ImportPass
-from objstore.admin.importing.s3.minio import MinioSource
 from objstore.cli.environment import secret
 from objstore.cli.importing.display import ImportDisplay
-from objstore.cli.importing.overall import OverallProgress
 from objstore.cli.importing.runs import ImportDestination, copies_identities
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError
@@ -56,14 +53,9 @@ def root_user(environ: Mapping[str, str]) -> str:
 class DriveReader:
     """See SourceReader."""
 
-    verb = "importing"
-
     def __init__(self, arguments: argparse.Namespace, display: ImportDisplay, volume: MinioVolume, root: str) -> None:
         self.arguments, self.display, self.volume, self._root = arguments, display, volume, root
         self._s3 = DriveS3(volume)
-        self.on_key: Callable[[str, VolumeKey], None] = lambda bucket, key: None
-        """As in VolumeSurvey."""
-        self.pair_class: type[DriveBucketPair] = DriveBucketPair
 
     @classmethod
     def open(
@@ -84,7 +76,7 @@ class DriveReader:
     @cached_property
     def survey(self) -> VolumeSurvey:
         """The first use names whatever cannot be read. Raises CommandError."""
-        survey = VolumeSurvey(self._s3, self.display, self.display.foresee, self.on_key)
+        survey = VolumeSurvey(self._s3, self.display, self.display.foresee)
         if not self.arguments.buckets:
             survey.add_server()
         if copies_identities(self.arguments, self.display):
@@ -110,7 +102,7 @@ class DriveReader:
     def begin(self, new: ImportDestination) -> None:
         if self.survey.problems:
             self.display.notice(f"the {self.survey.problems} item(s) above will not be copied")
-        self.display.overall = OverallProgress("checking" if self.arguments.dry_run else self.verb, self.survey.totals)
+        self.display.begin("checking" if self.arguments.dry_run else "importing", self.survey.totals)
 
     def import_identities(self, new: ImportDestination, one_pass: ImportPass) -> int:
         assert new.s3 is not None and new.admin is not None
@@ -121,22 +113,13 @@ class DriveReader:
     def pairs(
         self, buckets: Sequence[tuple[str, str]], new: ImportDestination, one_pass: ImportPass
     ) -> list[BucketPair]:
-        return [self.pair(self.pair_class, names, new, one_pass) for names in buckets]
+        return [DriveBucketPair(self.stores(new, one_pass), names) for names in buckets]
 
-    def pair(
-        self,
-        kind: type[DriveBucketPair],
-        names: tuple[str, str],
-        new: ImportDestination,
-        one_pass: ImportPass,
-        **more: Any,
-    ) -> DriveBucketPair:
-        """more: The further arguments of a subclass."""
+    def stores(self, new: ImportDestination, one_pass: ImportPass) -> DriveStores:
         assert new.s3 is not None and new.admin is not None
-        minio = MinioSource(MinioAdmin(self._s3), new.admin, self.display.notice)
-        return kind(
-            self._s3, new.s3, names, one_pass.journal, one_pass.workers,
-            keeps_times=not self.arguments.new_times, is_dry=one_pass.is_dry, minio=minio, **more,
+        return DriveStores(
+            self._s3, new.s3, new.admin, one_pass.journal, one_pass.workers, self.display.notice,
+            keeps_times=not self.arguments.new_times, is_dry=one_pass.is_dry,
         )  # fmt: skip
 
     def stop(self) -> None:

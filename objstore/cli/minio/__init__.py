@@ -9,8 +9,8 @@ redundancy         the storage policy for a number of drives
 settings           the variables that become settings, event targets and buckets
 certs_folder       the certificates for HTTPS, and the authorities to trust
 openid             the variables of single sign-on
-takeover           decides on the import of MinIO's data on the drives, whose state is in takeover_files
-copying            that import as a copy, with free_space, private_cluster and interim_server
+takeover           decides on the import of MinIO's data on the drives
+copying            that import as a copy, with private_cluster and interim_server
 continuing         the continuation of a partial one
 moving             that import as a move, with drive_secrets
 ready_lines        the lines that test containers wait for

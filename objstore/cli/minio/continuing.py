@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 
 from objstore.admin.importing.drives.continuation import Continuation, ContinuedPair
 from objstore.admin.importing.drives.listed_items import ListedItems
@@ -14,10 +15,11 @@ from objstore.admin.importing.model import BucketPair
 from objstore.admin.importing.passes import ImportPass
 from objstore.admin.importing.report import ImportProblem
 from objstore.admin.importing.stored_keys import stored_keys
-from objstore.admin.importing.takeover_files import VARIABLE
+from objstore.admin.importing.takeover_files import COMPLETE, VARIABLE
 from objstore.cli.importing.drives import DriveReader
 from objstore.cli.importing.runs import ImportDestination
 from objstore.cli.minio.copying import TakeoverRun
+from objstore.cli.minio.moving import retry_all
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, CommandError
 from objstore.cluster.directory import ClusterDirectory
@@ -32,6 +34,10 @@ _WITHOUT = f"start without {VARIABLE}=continue to serve what has been imported"
 def continue_import(run: TakeoverRun) -> None:
     """Raises CommandError."""
     files = run.files
+    if files.is_retry_due:
+        retry_all(replace(run))  # Its display has problems of its own.
+    if files.result == COMPLETE:
+        return
     try:
         listed = ListedItems(files.losses(), printable)
     except OSError as error:
@@ -39,22 +45,25 @@ def continue_import(run: TakeoverRun) -> None:
     run.display.notice(f"trying the {len(listed.lines)} item(s) again that were not imported")
     arguments = run.arguments(files.continued_journal)
     try:
-        reader = _ContinuedReader.open(arguments, run.display, files.named, run.root_user, may_be_moved=True)
+        opened = DriveReader.open(arguments, run.display, files.named, run.root_user, may_be_moved=True)
         with run.cluster(), stored_keys(load_cluster(run.directory.etc)) as stored:
             is_recent = time.time() - files.ended_ns / 1e9 < _reclaim_age_s(run.directory)
-            reader.continuation = Continuation(listed, stored, run.display.problem, is_recent)
+            continuation = Continuation(listed, stored, run.display.problem, is_recent)
+            reader = _ContinuedReader(opened, run.root_user, continuation)
             with run.display.without_results():  # A pass counts only the items that it was allowed to try.
                 run.run_passes(reader)
     except CommandError as error:
         raise CommandError(*error.lines, _WITHOUT, code=error.code) from None
     left = listed.lines | run.display.problem_lines
-    run.end(left)
+    files.end(list(left))
     files.end_continuation()
     run.display.notice(f"{len(left)} item(s) are still not imported" if left else "all items have been imported")
 
 
 class _ContinuedReader(DriveReader):
-    continuation: Continuation
+    def __init__(self, opened: DriveReader, root: str, continuation: Continuation) -> None:
+        super().__init__(opened.arguments, opened.display, opened.volume, root)
+        self.continuation = continuation
 
     def begin(self, new: ImportDestination) -> None:
         """A survey would report items that are not listed."""
@@ -79,9 +88,9 @@ class _ContinuedReader(DriveReader):
                         continuation.report(ImportProblem(name, "", "", obstacle))
                         continue
                     one_pass.journal.set_fact(name, _IS_ADDED, "true")
-                found.append(self.pair(DriveBucketPair, names, new, one_pass))
+                found.append(DriveBucketPair(self.stores(new, one_pass), names))
             elif continuation.listed.has_keys_in(name):
-                found.append(self.pair(ContinuedPair, names, new, one_pass, continuation=continuation))
+                found.append(ContinuedPair(self.stores(new, one_pass), names, continuation))
         return found
 
 

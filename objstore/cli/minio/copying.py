@@ -3,30 +3,39 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 
 from objstore.admin.importing.drives.pair import TakeoverPair
 from objstore.admin.importing.free_space import Redundancy, check_free_space
+from objstore.admin.importing.model import BucketPair
+from objstore.admin.importing.moving.host import RunningCluster
+from objstore.admin.importing.moving.retry import end_partial_copy
+from objstore.admin.importing.passes import ImportPass
 from objstore.admin.importing.report import ImportCounts
-from objstore.admin.importing.takeover_files import COMPLETE, MANUAL, PARTIAL, VARIABLE, TakeoverFiles
+from objstore.admin.importing.takeover_errors import ItemsLeftOut, TakeoverError
+from objstore.admin.importing.takeover_files import MANUAL, PARTIAL, VARIABLE, TakeoverFiles
 from objstore.cli.cluster.options import owner_key
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.importing.command import add_arguments
 from objstore.cli.importing.display import ImportDisplay
 from objstore.cli.importing.drives import DriveReader
-from objstore.cli.importing.runs import INCOMPLETE, ImportRun
+from objstore.cli.importing.runs import INCOMPLETE, ImportDestination, ImportRun
+from objstore.cli.minio.drive_secrets import require_secrets_on_drives
 from objstore.cli.minio.interim_server import interim_server, tls_context
 from objstore.cli.minio.late_rows import await_late_rows
 from objstore.cli.minio.private_cluster import private_cluster
-from objstore.cli.objects.remote import with_s3
+from objstore.cli.objects.remote import printable, with_s3
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
+from objstore.client.s3 import S3Client
+from objstore.client.transfer.workers import Workers
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.policies.advice import REPLICAS
 from objstore.cluster.setup.linked_drives import links
+from objstore.config.cluster import load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.core.sizes import describe_size
 
@@ -39,7 +48,10 @@ _ACCEPT = f"to serve without these items, set {VARIABLE}={PARTIAL}; MinIO's file
 
 @dataclass(frozen=True)
 class TakeoverRun:
-    """The import of one start, with the arguments of the `up` that follows. The methods raise CommandError."""
+    """The import of one start, with the arguments of the `up` that follows. See MoveHost.
+
+    The methods raise CommandError.
+    """
 
     files: TakeoverFiles
     directory: ClusterDirectory
@@ -69,12 +81,12 @@ class TakeoverRun:
         replicas = scheme or (options.replicas if "replicas" in options.given else default)
         return Redundancy(replicas, replicas)
 
-    def arguments(self, journal: Path, mode: str = "--final") -> argparse.Namespace:
+    def arguments(self, journal: Path) -> argparse.Namespace:
         """Returns the options of the equivalent `objstore import`."""
         parser = argparse.ArgumentParser()
         add_arguments(parser)
         # The proxy is on a loopback address, which the certificate need not name.
-        words = [mode, "--insecure", f"--state={journal}", f"--cluster={self.directory.root}"]
+        words = ["--final", "--insecure", f"--state={journal}", f"--cluster={self.directory.root}"]
         return parser.parse_args([*words, str(self.files.named[0])])
 
     @contextmanager
@@ -109,21 +121,52 @@ class TakeoverRun:
                 return run.counts
         raise CommandError("the import's requests keep failing; the next start continues it", code=FAILED)
 
-    def end(self, losses: Iterable[str]) -> None:
-        """Records the result. `losses` has a line for each item that was not imported."""
-        if lines := list(losses):
-            self.files.record_losses(lines)
-        if not self.files.record(PARTIAL if lines else COMPLETE):
-            raise CommandError(f"{self.files.own[0]}: the end of the import cannot be recorded", code=FAILED)
-        if not lines:
-            self.files.forget_losses()
+    def escape(self, text: str) -> str:
+        return printable(text)
+
+    def with_cluster(self, work: Callable[[RunningCluster], None]) -> None:
+        with self.cluster():
+            self.with_client(work)
+
+    def with_client(self, work: Callable[[RunningCluster], None]) -> None:
+        """The cluster must be running."""
+        arguments = self.arguments(self.files.journal)
+
+        def run(s3: S3Client) -> int:
+            workers = Workers(arguments.parallel, s3.account.session.stop, small_at_once=_SMALL_AT_ONCE)
+            drives = list(links(self.directory).values())
+            try:
+                work(RunningCluster(load_cluster(self.directory.etc), drives, s3, workers))
+            finally:
+                self.display.clear()
+            return OK
+
+        with_s3(arguments, self.terminal, run)
+
+    def require_secrets(self) -> None:
+        require_secrets_on_drives(self.directory)
+
+
+@contextmanager
+def as_command_error() -> Iterator[None]:
+    try:
+        yield
+    except TakeoverError as error:
+        code = INCOMPLETE if isinstance(error, ItemsLeftOut) else FAILED
+        raise CommandError(*map(printable, error.args), code=code) from None
+
+
+class _CopyingReader(DriveReader):
+    def pairs(
+        self, buckets: Sequence[tuple[str, str]], new: ImportDestination, one_pass: ImportPass
+    ) -> list[BucketPair]:
+        return [TakeoverPair(self.stores(new, one_pass), names) for names in buckets]
 
 
 def copy_all(run: TakeoverRun) -> None:
     """Raises CommandError."""
     files, display = run.files, run.display
-    reader = DriveReader.open(run.arguments(files.journal), display, files.named, run.root_user)
-    reader.pair_class = TakeoverPair
+    reader = _CopyingReader.open(run.arguments(files.journal), display, files.named, run.root_user)
     survey = reader.survey
     if survey.problems and not run.accepts_losses:
         raise CommandError(f"the {survey.problems} item(s) above cannot be imported", _ACCEPT, code=INCOMPLETE)
@@ -134,6 +177,9 @@ def copy_all(run: TakeoverRun) -> None:
     )
     with run.cluster():
         run.run_passes(reader)
-    if display.problem_lines and not run.accepts_losses:
-        raise CommandError("the items above were not imported", _ACCEPT, code=INCOMPLETE)
-    run.end(display.problem_lines)
+        if not display.problem_lines:
+            files.end(())
+        elif run.accepts_losses:
+            run.with_client(partial(end_partial_copy, run, display.problem_keys))
+        else:
+            raise CommandError("the items above were not imported", _ACCEPT, code=INCOMPLETE)

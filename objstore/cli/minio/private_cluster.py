@@ -7,17 +7,22 @@ import os
 import signal
 import time
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from functools import partial
+from pathlib import Path
 
 from objstore.cli.cluster import up
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.main import run_command
 from objstore.cli.terminal import FAILED, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.setup.linked_drives import data_directory
+from objstore.runtime.disk import presence
+from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import listen
 from objstore.runtime.process import control, current, lock
+from objstore.storage.temporaries import STAGED_PREFIX
 
 _LOOPBACK = "127.0.0.1"
 _POLL_S = 0.1
@@ -34,6 +39,7 @@ def private_cluster(
     """
     if directory.exists and lock.is_held(directory.run):
         raise CommandError(f"{directory.root}: already running; stop it with: objstore down {directory.root}")
+    _remove_staged_bodies(options.drives)
     start = partial(up.run, _private_options(options), terminal, _private_declaration(directory, declaration))
     pid = fork_child(partial(run_command, start, terminal))
     earlier = signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -49,6 +55,14 @@ def private_cluster(
         os.waitpid(pid, 0)
 
 
+def _remove_staged_bodies(drives: Iterable[Path]) -> None:
+    """A crash leaves the bodies of the last uploads, and the auditor would free their space only after an hour."""
+    for drive in drives:
+        with suppress(OSError):
+            for path in presence.matching(data_directory(drive), f"tmp*/{STAGED_PREFIX}*"):
+                Fs().unlink(str(path))
+
+
 def _private_options(options: argparse.Namespace) -> argparse.Namespace:
     with closing(listen((_LOOPBACK, 0), backlog=1)) as sock:
         address = {"bind": _LOOPBACK, "port": sock.getsockname()[1], "in_environment": {"bind", "port"}}
@@ -60,7 +74,9 @@ def _private_declaration(directory: ClusterDirectory, declaration: Declaration) 
     """Leaves out the event targets, and makes the probes fail, because a container's health check finds any port."""
     settings = {name: value for name, value in declaration.settings.items() if name != _AUDIT_TARGET}
     settings["healthcheck.pending_path"] = str(directory.etc)
-    defaults = declaration.defaults | {"object-updater.interval": "1"}  # The import waits for it (late_rows.py).
+    # The import waits for late rows, and for the space of aborted uploads. It creates its buckets on full drives too.
+    defaults = declaration.defaults | {"object-updater.interval": "1", "object-expirer.interval": "1"}
+    defaults |= {"account-server.fallocate_reserve": "0", "container-server.fallocate_reserve": "0"}
     return Declaration(settings, defaults, declaration.secrets, prepare=declaration.prepare)
 
 

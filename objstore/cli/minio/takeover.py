@@ -13,11 +13,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.admin.importing.takeover_errors import TakeoverError
 from objstore.admin.importing.takeover_files import MANUAL, MOVE, MOVE_PARTIAL, PARTIAL, VARIABLE, TakeoverFiles
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.environment import option_value
-from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
+from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.disk import presence
@@ -25,7 +24,7 @@ from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.minio_drives import MOVE_FILE, OWN_FOLDER, SYSTEM_FOLDER
 from objstore.runtime.process import current
 
-_COPY, _CONTINUE = "copy", "continue"
+_COPY, _CONTINUE, _RETRY = "copy", "continue", "retry"
 _MODES = (
     dict.fromkeys(("1", "true", "yes", "on"), (_COPY, False))
     | dict.fromkeys(("", "0", "false", "no", "off"), ("", False))
@@ -58,6 +57,8 @@ def plan(named: Sequence[Path], terminal: Terminal, *, has_peers: bool) -> tuple
         if minios and (kind, result) == (_CONTINUE, PARTIAL) and not has_peers:
             return own, PendingImport(files, kind, accepts_losses)
         files.end_continuation()
+        if not has_peers and (files.retry_notes() or (files.is_moved and files.is_retry_due)):
+            return own, PendingImport(files, _RETRY, (kind, accepts_losses) == (MOVE, True))
         if minios and kind == MOVE and not files.is_moved:
             terminal.report_problem(f"warning: {VARIABLE}={text} is ignored, because the data has already been copied")
         if minios:
@@ -127,17 +128,15 @@ class PendingImport:
         """Imports everything, given the arguments of the `up` that follows. Raises CommandError."""
         # These imports are deferred, because the servers would otherwise keep their memory after every start.
         from objstore.cli.minio.continuing import continue_import
-        from objstore.cli.minio.copying import TakeoverRun, copy_all
-        from objstore.cli.minio.moving import move_all
+        from objstore.cli.minio.copying import TakeoverRun, as_command_error, copy_all
+        from objstore.cli.minio.moving import move_all, retry_all
 
         current.notify_systemd(f"EXTEND_TIMEOUT_USEC={_TAKEOVER_S_MAX * 1_000_000}")
         run = TakeoverRun(self.files, directory, options, terminal, declaration, self.accepts_losses)
-        try:
-            with run.responding():
-                {_COPY: copy_all, _CONTINUE: continue_import, MOVE: move_all}[self.kind](run)
-        except TakeoverError as error:
-            raise CommandError(*error.args, code=FAILED) from None
-        terminal.report_problem(self.files.reminder())
+        with as_command_error(), run.responding():
+            {_COPY: copy_all, _CONTINUE: continue_import, MOVE: move_all, _RETRY: retry_all}[self.kind](run)
+        if self.files.minios:
+            terminal.report_problem(self.files.reminder())
 
 
 def _is_drive_of_cluster(drive: Path) -> bool:

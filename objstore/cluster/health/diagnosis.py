@@ -50,6 +50,8 @@ STEPS = {
     "full": "Free space on its file system, or add a drive: objstore drive add --cluster {directory} {node} NEW_DRIVE",
     "damaged": "Replication restores what has another copy. To repair the rest, and to name what is lost: "
     "objstore check --cluster {directory} --repair",
+    "unmoved": "Keep MinIO's files, and remove the cause that the list names, such as a lack of space. Then restart "
+    "objstore server, with OBJSTORE_IMPORT_MINIO=continue after a copy. See doc/operations/import.md.",
     "quarantined": "Once no damage is reported, move the drive's quarantined directory elsewhere to clear this.",
     "unverified": "The verification catches up by itself, unless a limit of yours or a read error prevents it. "
     f"Look for data that was not verified: {_DAEMON_LOG}",
@@ -207,6 +209,10 @@ def request_impact(
         return RequestImpact("failing", f"Requests to {', '.join(fenced)} are failing (503).")
     if "ring" in kinds or _has_unknown_replicas(problems):
         return RequestImpact("uncertain", "Requests may be failing: the state of some replicas is not known.")
+    if "unmoved" in kinds:
+        return RequestImpact(
+            "uncertain", "Requests for the keys that were not moved are failing (503). Others are served."
+        )
     if any(each.what == "damaged" and each.severity is ClusterHealth.DATA_AT_RISK for each in problems):
         return RequestImpact("uncertain", "Requests for the damaged data may be failing (503). Others are served.")
     if "full" in kinds and writable is None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 
 from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem
 from objstore.core.account_names import short_account
@@ -12,6 +13,7 @@ from objstore.core.policy import Policies
 from objstore.ring.model import Ring
 from objstore.runtime.disk.damage_census import MARKED_COUNTED, kind_of_datadir
 from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
+from objstore.runtime.disk.minio_drives import LOSSES_FILE
 
 _NOUNS = {"account": "account listing", "container": "bucket listing", "object": "object"}
 _BUCKETS_NAMED = 3
@@ -52,6 +54,12 @@ def damage_problems(facts: ClusterSnapshot, losses: Mapping[str, int]) -> Iterat
         more = f" and {len(losses) - _BUCKETS_NAMED} more" * (len(losses) > _BUCKETS_NAMED)
         text = f"the last check could not read {_counted(sum(losses.values()), 'item')} of {names}{more}"
         yield HealthProblem(ClusterHealth.DATA_AT_RISK, "damaged", "", text)
+
+
+def unmoved_problem(node: str, folder: Path) -> HealthProblem:
+    """folder: The hidden folder on a drive whose takeover has left keys in MinIO's files."""
+    text = f"some keys have not been moved out of MinIO's files, and get 503; see {folder / LOSSES_FILE}"
+    return HealthProblem(ClusterHealth.DATA_AT_RISK, "unmoved", node, text)
 
 
 def _noun_of(datadir: str) -> str:

@@ -33,11 +33,12 @@ from objstore.cluster.health.rules import (
     sharding_problem,
 )
 from objstore.cluster.local.servers import PROXY_NODE, recon_directories, scan_servers
+from objstore.cluster.setup.linked_drives import links
 from objstore.cluster.status.certificates import certificate_findings
 from objstore.cluster.status.changes import change_row
 from objstore.cluster.status.collect import ProbedDrives, gather, load_rings_in
 from objstore.cluster.status.consistency import consistency
-from objstore.cluster.status.damage import damage_problems
+from objstore.cluster.status.damage import damage_problems, unmoved_problem
 from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.hardware import failed_drive_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
@@ -52,6 +53,7 @@ from objstore.daemon.move_reports import MoveReport, move_reports
 from objstore.daemon.replication_lags import ReplicationLag, replication_lags
 from objstore.daemon.sharding_reports import ShardingReport, sharding_reports
 from objstore.runtime.disk import presence
+from objstore.runtime.disk.minio_drives import awaiting_retry
 from objstore.runtime.net.listen import local_host
 from objstore.runtime.process import control
 
@@ -190,6 +192,7 @@ def cluster_status(
     reasons = [
         *health_problems(facts, now_s),
         *fragment_problems(configured_policies(directory), facts.reconstruction),
+        *_takeover_problems(directory, facts, own_name),
         *damage_problems(facts, read_losses(directory)),
         *certificates.result(),
         *late,
@@ -204,6 +207,12 @@ def cluster_status(
     caches = {node: path for node, path in recon_directories(directory).items() if node in running}
     progress = drive_progress(caches, facts.disks, now_s)
     return Status(supervisor, daemons, facts, reasons, events, _moves(directory, now_s), progress, lags)
+
+
+def _takeover_problems(directory: ClusterDirectory, facts: ClusterSnapshot, node: str) -> Iterator[HealthProblem]:
+    with suppress(OSError):  # Other problems name a directory that cannot be read.
+        if folder := awaiting_retry(links(directory).values(), has_markers=any(disk.damaged for disk in facts.disks)):
+            yield unmoved_problem(node, folder)
 
 
 def _certificate_problems(

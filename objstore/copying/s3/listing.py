@@ -62,6 +62,19 @@ def listing_of(
     return _rows(s3, bucket, query, position, None, is_versioned, headers)
 
 
+def open_uploads(s3: S3Client, bucket: str) -> Iterator[tuple[str, str]]:
+    """Yields the key and the id of each multipart upload that is in progress. Raises ClientError."""
+    query = {"uploads": "", "encoding-type": "url"}
+    while True:
+        page = response_document(s3.request("GET", bucket, query).body, "ListMultipartUploadsResult")
+        is_encoded = text_in(page, "EncodingType") == "url"
+        found = [(_name(each, "Key", is_encoded), each.findtext("UploadId") or "") for each in page.iterfind("Upload")]
+        yield from found
+        if not found or text_in(page, "IsTruncated") != "true":
+            return
+        query |= {"key-marker": found[-1][0], "upload-id-marker": found[-1][1]}
+
+
 def _rows(
     s3: S3Client,
     bucket: str,

@@ -24,7 +24,7 @@ from objstore.http.wsgi.response import Response, page, plain
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
-from objstore.proxy.handlers import locked_deletions
+from objstore.proxy.handlers import import_gaps, locked_deletions
 from objstore.proxy.handlers.accounts import AccountHandlers
 from objstore.proxy.headers import hide_owner_headers, kept_headers
 from objstore.proxy.info_cache import InfoCache
@@ -63,7 +63,7 @@ class ContainerHandlers:
         """Handles GET and HEAD. The ACL is checked before a replica is queried."""
         account, container = _names(path)
         info = self._infos.container(request.environ, account, container)
-        denied = denial(request, info.read_acl, info)
+        denied = denial(request, info.read_acl, info) or import_gaps.listing_refusal(request, info)
         if denied is not None:
             return denied
         if info.status == HTTPStatus.NOT_FOUND:
@@ -205,6 +205,7 @@ class ContainerHandlers:
         account, container = _names(path)
         refused = self._missing_account(request.environ, account)
         refused = refused or locked_deletions.container_refusal(self._infos, request.environ, account, container)
+        refused = refused or import_gaps.deletion_refusal(self._infos.container(request.environ, account, container))
         if refused is not None:
             return refused
         headers = [(title(name), value) for name, value in kept_headers(request.environ, "container")]

@@ -30,6 +30,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.entries.reads import OPENS_EXPIRED, KeyReader, has_expired
 from objstore.proxy.entries.survey import EntriesUnavailable, name_at
+from objstore.proxy.handlers.import_gaps import absence_refusal
 from objstore.proxy.handlers.stub_read import followed
 from objstore.proxy.headers import client_headers, object_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
@@ -165,6 +166,8 @@ class ObjectReads:
         if found.body is None:
             if found.status == HTTPStatus.NOT_FOUND and self._infos.has_moved_on(request.environ, *names[:2], info):
                 return self.read(request, path)
+            if found.status == HTTPStatus.NOT_FOUND and (refused := absence_refusal(info, names[2], found.headers)):
+                return refused
             return _absent(request, found)
         return _found(request, found)
 

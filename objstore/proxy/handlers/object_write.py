@@ -31,11 +31,13 @@ from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.handlers.converted_keys import conversion_refusal
 from objstore.proxy.handlers.expiry import delete_at
+from objstore.proxy.handlers.import_gaps import write_refusal
 from objstore.proxy.handlers.key_writes import KeyWrites
 from objstore.proxy.handlers.locked_writes import guard_post, is_post_guarded, put_refusal, stamp_attributes
 from objstore.proxy.handlers.object_acls import mark_container
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges, key_promise_refusal
 from objstore.proxy.handlers.object_put import ObjectPuts
+from objstore.proxy.handlers.object_read import ObjectReads
 from objstore.proxy.handlers.snapshot_guard import SnapshotGuard
 from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.handlers.stub_put import CLASS_KEY, ClassUploads
@@ -84,6 +86,7 @@ class ObjectWrites:
         self._services = services
         self._infos = infos
         self._deletions = deletions
+        self._reads = ObjectReads(services, infos)
         records = MoveRecords(infos, ContainerWrites(services, infos))
         self._changes = ObjectChanges(services, records, infos, lambda *body: self._bodies.release(*body))
         self._snapshots = snapshots
@@ -320,6 +323,7 @@ class ObjectWrites:
         is_converted = CONVERTS in request.environ and info.has_versions
         info = info.in_format(is_native=True) if is_converted else info.for_key(path.obj or "")
         denied = denial(request, None if names_entry(path.obj or "") else info.write_acl, info)
+        denied = denied or write_refusal(request, path, info, self._reads.read)
         denied = denied or mark_container(self._services, self._infos, request.environ, path, info)
         if denied is not None:
             return denied

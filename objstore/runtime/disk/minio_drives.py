@@ -18,6 +18,11 @@ MOVED_VERSION = "moved-to-objstore"
 """The version in that file from the beginning of a move on."""
 MOVE_FILE, END_FILE = "moved", "imported"
 """The files in OWN_FOLDER that say that a move has begun, and that an import has ended."""
+LOSSES_FILE = "not-imported"
+RETRY_FILE, RETRY_NOTE = "retry", "retrying"
+"""The files in OWN_FOLDER that say that some keys are still in MinIO's files, and that a start is working on them."""
+HAS_GAP = "gap\n"
+"""The content of RETRY_FILE if some of these keys have no damage markers."""
 FORMAT_BYTES_MAX = 4 << 20
 
 
@@ -36,9 +41,23 @@ def unfinished_move(data_directories: Iterable[Path]) -> str:
     """Returns why a cluster with these drives must not serve clients yet, or ""."""
     own = [each.parent for each in data_directories if each.parent.name == OWN_FOLDER]
     begun = [each for each in own if presence.is_usable_file(each / MOVE_FILE)]
-    if not begun or any(presence.is_usable_file(each / END_FILE) for each in own):
+    if any(presence.is_usable_file(each / END_FILE) for each in own):
+        begun = [each for each in own if presence.is_usable_file(each / RETRY_NOTE)]
+    if not begun:
         return ""
     return f"{begun[0].parent}: the move of MinIO's data has not ended; continue it with objstore server and its drives"
+
+
+def awaiting_retry(data_directories: Iterable[Path], *, has_markers: bool) -> Path | None:
+    """Returns the hidden folder of one of these drives, if keys get 503 because they are still in MinIO's files.
+
+    has_markers: Whether the drives have damage markers. Clients' writes and an accepted loss end those of such keys.
+    """
+    for folder in (each.parent for each in data_directories if each.parent.name == OWN_FOLDER):
+        with suppress(OSError):
+            if (folder / RETRY_FILE).read_bytes() == HAS_GAP.encode() or has_markers:
+                return folder
+    return None
 
 
 def moved_refusal(drive: Path) -> str:

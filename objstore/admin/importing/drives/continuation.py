@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any
 
 from objstore.admin.importing.drives.listed_items import ListedItems
-from objstore.admin.importing.drives.pair import DriveBucketPair, listed_versions
+from objstore.admin.importing.drives.pair import DriveBucketPair, DriveStores, listed_versions
 from objstore.admin.importing.drives.volume import VolumeKey
 from objstore.admin.importing.model import ImportRecord
+from objstore.admin.importing.moving.key_states import PLACEHOLDER_ETAG
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportProblem
 from objstore.admin.importing.s3.bucket import S3BucketFacts, versioning_of
@@ -49,8 +49,8 @@ class Continuation:
 class ContinuedPair(DriveBucketPair):
     """Shows a pass only the listed keys that can be completed, without the versions that cannot be appended."""
 
-    def __init__(self, *arguments: Any, continuation: Continuation, **options: Any) -> None:
-        super().__init__(*arguments, **options)
+    def __init__(self, stores: DriveStores, names: tuple[str, str], continuation: Continuation) -> None:
+        super().__init__(stores, names)
         self._continuation = continuation
         self._versions: dict[str, list[ListedObject]] = {}
 
@@ -90,6 +90,8 @@ class ContinuedPair(DriveBucketPair):
     def _examine(self, key: VolumeKey, obstacle: str, *, is_gone: bool) -> None:
         """Reports the versions of a key that stay out, and notes the others for the pass."""
         source, copies = list(listed_versions(key)), [] if is_gone else list(self.destination_versions(key.name))
+        if any(each.etag == PLACEHOLDER_ETAG for each in copies):
+            return  # The retry that precedes a continuation has already judged it.
         plan = plan_key(source, copies, self._journal.records(self.name, key.name))
         tried = [each.version.id for each in plan.versions if each.copy is None or each.record is not None]
         if not tried:
@@ -112,6 +114,6 @@ class ContinuedPair(DriveBucketPair):
         adopted = ((copy, version) for version, copy, record in plan.versions if copy is not None and record is None)
         if plan.has_foreign or any(abs(copy.ticks - version.ticks) > TICKS_PER_SECOND for copy, version in adopted):
             return _CHANGED
-        if self._continuation.stored.has_deletion(self._destination.account.name, self.name, key):
+        if self._continuation.stored.deleted_keys(self._destination.account.name, self.name, [key]):
             return _CHANGED
         return "" if self._continuation.remembers_deletions else _FORGOTTEN

@@ -2,6 +2,7 @@
 
     BUCKET/KEY: REASON
     BUCKET/KEY (version ID): REASON
+    BUCKET/*: REASON                 the keys in the bucket's gap
     BUCKET: setting NAME: REASON
     BUCKET: REASON                   the whole bucket
     KIND NAME: REASON                an identity
@@ -21,6 +22,7 @@ from objstore.admin.importing.drives.volume import UNLISTABLE
 from objstore.admin.importing.identities.entries import GROUP, POLICY, SERVICE_ACCOUNT, USER
 from objstore.core.version_names import NULL
 
+ALL_KEYS = "*"
 _END_OF_ITEM = re.compile(r"(?: \(version ([^ )]+)\))?: ")
 _IDENTITIES = "identities"
 _KINDS = tuple(f"{kind} " for kind in (POLICY, GROUP, USER, SERVICE_ACCOUNT))
@@ -68,6 +70,18 @@ class ListedItems:
         item, versions = self._escape(f"{bucket}/{key}"), {UNKNOWN, *version_ids} - {NULL}
         self._take([line for version, line in self._items.get(item, ()) if version in versions])
         self._take(self._lines_of_folders(item))
+
+    def take_keys(self, bucket: str, keys: Iterable[str]) -> bool:
+        """Returns whether any of them is listed."""
+        items = (self._escape(f"{bucket}/{key}") for key in keys)
+        return self._take([line for item in items for _, line in self._items.get(item, ())])
+
+    def take_gap(self, bucket: str, *, has_settings: bool) -> None:
+        """Takes the lines that stand for many keys of a bucket, and optionally those about the bucket itself."""
+        self.take_keys(bucket, [ALL_KEYS])
+        self._take([line for folder, line in self._folders.items() if folder.startswith(f"{bucket}/")])
+        if has_settings:
+            self._take([line for line in self.lines if line.startswith(f"{bucket}: ")])
 
     def take_bucket(self, bucket: str) -> bool:
         """Returns whether the bucket is listed as a whole."""

@@ -7,19 +7,23 @@ that does not match its ETag is therefore judged by the client's checksum, by pa
 from __future__ import annotations
 
 import base64
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from itertools import accumulate, islice
-from typing import Any
 
 from objstore.admin.importing.drives.bodies import DriveVersion, read_body
 from objstore.admin.importing.drives.client import DriveS3
 from objstore.admin.importing.drives.quorum import UNKNOWN
 from objstore.admin.importing.drives.read_ahead import KEYS_AHEAD
 from objstore.admin.importing.drives.volume import VolumeKey
+from objstore.admin.importing.journal import ImportJournal
+from objstore.admin.importing.minio_admin import MinioAdmin
 from objstore.admin.importing.model import ImportRecord, ImportWrite, ObjectContent
+from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.admin.importing.s3.transfer import BodyTransfer
+from objstore.client.s3 import S3Client
+from objstore.client.transfer.workers import Workers
 from objstore.copying.errors import DAMAGED, NotCopyable
 from objstore.copying.s3.parts import layout_of, own_layout
 from objstore.copying.version import MARKER, ListedObject
@@ -30,18 +34,39 @@ _NS_PER_TICK = 10**9 // TICKS_PER_SECOND
 _NEW_ETAGS = "some intact objects have ETags that are not MD5s, as with MinIO's --no-compat; their copies have new ones"
 
 
+@dataclass(frozen=True, slots=True)
+class DriveStores:
+    """What the pairs of one pass share. `notice` is that of its observer."""
+
+    source: DriveS3
+    destination: S3Client
+    admin: MinioAdmin
+    journal: ImportJournal
+    workers: Workers
+    notice: Callable[[str], None]
+    keeps_times: bool = True
+    is_dry: bool = False
+
+
 class DriveBucketPair(S3BucketPair):
-    """Its source is a DriveS3. Unreadable versions are listed too, so that each pass reports them."""
+    """Unreadable versions are listed too, so that each pass reports them."""
 
     _source: DriveS3
-    _has_new_etags = False
-    _trusts_etags = True
-    """After the first mismatch, each MD5 is computed before the upload, so that no further body is sent twice."""
 
-    def __init__(self, *arguments: Any, **options: Any) -> None:
-        super().__init__(*arguments, **options)
+    def __init__(self, stores: DriveStores, names: tuple[str, str]) -> None:
+        minio = MinioSource(MinioAdmin(stores.source), stores.admin, stores.notice)
+        super().__init__(
+            stores.source, stores.destination, names, stores.journal, stores.workers,
+            keeps_times=stores.keeps_times, is_dry=stores.is_dry, minio=minio,
+        )  # fmt: skip
+        self._has_new_etags = False
+        self._trusts_etags = True
+        """After the first mismatch, each MD5 is computed before the upload, so that no further body is sent twice."""
         self._unknown: dict[str, str] = {}
-        """The refusals of the listed names without known versions. That of a folder cannot be looked up as a key."""
+
+    def refusal_of(self, name: str) -> str:
+        """Returns the refusal of a listed name without known versions. A folder cannot be looked up as a key."""
+        return self._unknown[name]
 
     def source_versions(self, key: str | None = None) -> Iterator[ListedObject]:
         self._source.forget()
@@ -63,7 +88,7 @@ class DriveBucketPair(S3BucketPair):
 
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
         if version.id == UNKNOWN:
-            raise NotCopyable(self._unknown[version.key])
+            raise NotCopyable(self.refusal_of(version.key))
         stored = self._source.version(self.source_name, version.key, version.id)
 
         def announce(content: ObjectContent) -> None:

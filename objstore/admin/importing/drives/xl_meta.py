@@ -90,11 +90,6 @@ class XlVersion:
         return sum(size_bytes for _, size_bytes in self.layout.parts) if self.layout else 0
 
     @property
-    def is_damaged(self) -> bool:
-        """Whether it has a refusal that a running MinIO could not overcome either."""
-        return bool(self.refusal) and not self.refusal.endswith(_LIVE_IMPORT)
-
-    @property
     def etag(self) -> str:
         return dict(self.headers).get("etag", "")
 

@@ -18,6 +18,7 @@ from objstore.admin.importing.drives.xl_meta import FILE_NAME, read_xl_meta
 from objstore.copying.errors import NotCopyable
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.shared_space import SpacePool
 
 _is_part = re.compile(r"part\.[0-9]+").fullmatch
 _ABSENT = (FileNotFoundError, NotADirectoryError)
@@ -38,14 +39,13 @@ def data_directories(drives: Iterable[Path], bucket: str, key: str) -> list[str]
     return sorted(names)
 
 
-def freed_bytes(drive: Path, bucket: str, key: str, directories: Sequence[str]) -> int:
-    """Returns the space that remove_key() would free, without that of a file with a second name."""
+def freed_bytes(drive: Path, pool: SpacePool, bucket: str, key: str, directories: Sequence[str]) -> int:
+    """Returns the space that remove_key() would free."""
     folder, total = f"{drive}/{key_folder(bucket, key)}", 0
     with suppress(OSError):
         for path in _files(folder, directories):
-            status = os.lstat(path)
-            total += status.st_blocks * 512 * (status.st_nlink == 1)
-        total += os.lstat(folder).st_blocks * 512
+            total += pool.freed_bytes(path)
+        total += os.lstat(folder).st_blocks * 512 * (not pool.has_snapshots)
     return total
 
 

@@ -1,4 +1,4 @@
-"""Proves from the cluster's drives that versions have all their replicas or fragments, or makes a version a lost one.
+"""Proves from the cluster's drives that versions have all their replicas or fragments.
 
 An acknowledged write proves only a quorum. The functions run in the thread of StoredKeys.
 """
@@ -11,8 +11,7 @@ from itertools import islice
 from objstore.admin.check import versions
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.drives import CONTAINER_RING
-from objstore.admin.check.facts import FACTS_AT_ONCE, ObjectFacts, facts_about, read_facts
-from objstore.admin.check.markers import DriveMarkers, create_markers, marker_of_data
+from objstore.admin.check.facts import FACTS_AT_ONCE, ObjectFacts, read_facts
 from objstore.admin.check.redundancy import copy_findings
 from objstore.admin.check.references import ReferenceKind
 from objstore.admin.check.repairs import send_row
@@ -21,7 +20,6 @@ from objstore.core import uploads
 from objstore.core.entries import HAS_ENTRIES, entry_name
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL
-from objstore.wire.check import CheckOperation
 
 
 def incomplete_keys(context: CheckContext, container: str, copies: Iterable[ListedObject]) -> dict[str, str]:
@@ -31,7 +29,7 @@ def incomplete_keys(context: CheckContext, container: str, copies: Iterable[List
     Returns the reason for each key that lacks full redundancy.
     """
     sysmeta, found = context.listings.states([container])[container].sysmeta, {}
-    waiting = {_stored_path(container, sysmeta, copy): copy.key for copy in copies}
+    waiting = {stored_path(container, sysmeta, copy): copy.key for copy in copies}
     seen = set(waiting)
     while waiting:
         keys = {path: waiting.pop(path) for path in list(islice(waiting, FACTS_AT_ONCE))}
@@ -46,22 +44,8 @@ def incomplete_keys(context: CheckContext, container: str, copies: Iterable[List
     return found
 
 
-def mark_as_lost(context: CheckContext, container: str, copy: ListedObject) -> bool:
-    """Replaces all copies of a version with damage markers, and keeps its row. Returns whether none was left before."""
-    sysmeta = context.listings.states([container])[container].sysmeta
-    (facts,) = facts_about(context, [_stored_path(container, sysmeta, copy)])
-    for form in (each for each in facts.forms if each.holders):
-        written, datadir = Timestamp.parse(form.data_timestamp), form.policy.directory("objects")
-        for drive in context.drives.members(form.ring, form.hash_hex):
-            name = marker_of_data(context, form.policy, form.hash_hex, drive, written)
-            create_markers(context, [DriveMarkers(drive, datadir, form.hash_hex, [name])])
-        for drive, index in form.holders.items():
-            item = form.hash_hex, form.data_timestamp, index
-            context.drives.call(drive, CheckOperation.SET_ASIDE, policy=form.policy.index, item=item)
-    return bool(facts.markers) and not any(each.holders for each in facts.forms)
-
-
-def _stored_path(container: str, sysmeta: Mapping[str, str], copy: ListedObject) -> str:
+def stored_path(container: str, sysmeta: Mapping[str, str], copy: ListedObject) -> str:
+    """Returns the name under which a listed version is stored."""
     if copy.id == NULL:
         return f"{container}/{copy.key}"
     if HAS_ENTRIES in sysmeta:

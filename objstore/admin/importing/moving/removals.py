@@ -30,15 +30,18 @@ class Removals:
     fs: Fs = field(default_factory=Fs)
     sync: Callable[[Sequence[Path]], None] = sync_file_systems
 
-    def remove(self, bucket: str, keys: Mapping[str, Sequence[str]]) -> None:
-        """keys: The data directories of each key, whose copies the caller has proven."""
+    def remove(self, bucket: str, keys: Mapping[str, Sequence[str]]) -> dict[str, OSError]:
+        """Returns the error of each key whose files cannot all be removed.
+
+        keys: The data directories of each key, whose copies the caller has proven.
+        """
         # 1. This makes every copy durable, also those beyond a write's quorum, and so is the previous removal.
         self.sync(self.synced)
         # 2. Without its records, the import can never change or delete a copy, whatever the drives show of its key.
         text = json.dumps([bucket, keys])
         self.journal.disown(bucket, keys, (_FACT, f"{_digest(text)} {text}"))
         # 3. A resumed move repeats this step before it reads any key.
-        self._unlink(bucket, keys)
+        return self._unlink(bucket, keys)
 
     def finish(self) -> None:
         """Completes the last removal, and makes it durable. A damaged record removes nothing."""
@@ -49,10 +52,15 @@ class Removals:
         self.sync(self.synced)
         self.journal.disown("", (), (_FACT, ""))
 
-    def _unlink(self, bucket: str, keys: Mapping[str, Sequence[str]]) -> None:
+    def _unlink(self, bucket: str, keys: Mapping[str, Sequence[str]]) -> dict[str, OSError]:
+        errors = {}
         for key, directories in keys.items():
             for drive in self.drives:
-                remove_key(drive, bucket, key, directories, self.fs)
+                try:
+                    remove_key(drive, bucket, key, directories, self.fs)
+                except OSError as error:
+                    errors[key] = error
+        return errors
 
 
 def _digest(text: str) -> str:

@@ -3,15 +3,50 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+import time
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
+from objstore.admin.importing.takeover_errors import TakeoverError
+from objstore.admin.importing.takeover_files import TakeoverFiles
 from objstore.core.ellipses import expanded
 
 SILENCE_S = 90.0
 """Even an idle MinIO writes to its temporary folder once a minute, unless its scanner is set to the slowest speed."""
+_POLL_S = 0.5
+_STOP = "stop it, and keep it from starting again"
 _VARIABLES = (b"MINIO_VOLUMES", b"MINIO_ENDPOINTS")
+
+
+@dataclass(frozen=True, slots=True)
+class StoppedMinio:
+    """used_ns: The time of its last use of the drives. A MinIO in another container shows only by its writes."""
+
+    files: TakeoverFiles
+    used_ns: int
+
+    def check(self, drives: Sequence[Path]) -> None:
+        """Raises TakeoverError if MinIO runs, or has run since."""
+        if (pid := minio_process(drives)) is not None:
+            raise TakeoverError(f"MinIO runs on these drives as process {pid}; {_STOP}")
+        if self.files.minio_used_ns != self.used_ns:
+            raise TakeoverError(f"MinIO has just written to these drives; {_STOP}")
+
+
+def await_stopped_minio(files: TakeoverFiles, notice: Callable[[str], None], *, waits: bool) -> StoppedMinio:
+    """waits: Whether MinIO must have been silent for some time. Raises TakeoverError."""
+    minio = StoppedMinio(files, files.minio_used_ns)
+    minio.check(files.minios)
+    left_s = min(SILENCE_S - (time.time() - minio.used_ns / 1e9), SILENCE_S) if waits else 0.0
+    if left_s > 0:
+        notice(f"MinIO has used the drives just now; waiting {left_s:.0f} s to be sure that it has stopped")
+    deadline_s = time.monotonic() + left_s
+    while time.monotonic() < deadline_s and files.minio_used_ns == minio.used_ns:
+        time.sleep(_POLL_S)
+    minio.check(files.minios)
+    return minio
 
 
 def minio_process(drives: Sequence[Path]) -> int | None:

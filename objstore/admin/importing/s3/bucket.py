@@ -127,7 +127,7 @@ class S3BucketSettings:
                 raise NotCopyable(_HAS_RULES.format(self._name))
         is_versioned = is_source_versioned or bool(state)
         if is_versioned and state != "Enabled":
-            self._set_versioning("Enabled")
+            set_versioning(self._destination, self._name, "Enabled")
         with reporting("encryption", self._name, reasons):
             self._write("encryption", self._wanted("encryption"))
         may_have_locks, has_acls = is_source_versioned, not is_minio
@@ -200,7 +200,7 @@ class S3BucketSettings:
         reasons: list[str] = []
         if is_final and versioning_of(self._source, self._source_name) == "Suspended":
             with reporting("versioning", self._name, reasons):
-                self._set_versioning("Suspended")
+                set_versioning(self._destination, self._name, "Suspended")
         for name in (*(_AT_THE_END if is_final else ()), *_AFTER_OBJECTS):
             with reporting(name, self._name, reasons):
                 wanted, lost = self._wanted_grants() if name == "acl" else (self._wanted(name), "")
@@ -271,10 +271,6 @@ class S3BucketSettings:
         else:
             self._destination.request("PUT" if value else "DELETE", self._name, {name: ""}, value.encode())
 
-    def _set_versioning(self, state: str) -> None:
-        body = document("VersioningConfiguration", [("Status", state)])
-        self._destination.request("PUT", self._name, {"versioning": ""}, body)
-
 
 def withheld(missing: Iterable[str]) -> str:
     """Returns the reason why something that grants access is not copied."""
@@ -315,6 +311,11 @@ def versioning_of(s3: S3Client, bucket: str) -> str:
     """Returns Enabled, Suspended or ''. Raises ClientError."""
     text = _read(s3, bucket, "versioning")
     return text and (text_in(response_document(text.encode(), "VersioningConfiguration"), "Status") or "")
+
+
+def set_versioning(s3: S3Client, bucket: str, state: str) -> None:
+    """Raises ClientError."""
+    s3.request("PUT", bucket, {"versioning": ""}, document("VersioningConfiguration", [("Status", state)]))
 
 
 def _read(s3: S3Client, bucket: str, name: str) -> str:

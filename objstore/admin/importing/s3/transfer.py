@@ -115,6 +115,8 @@ class BodyTransfer:
 
     def _note_upload(self, upload_id: str, is_open: bool) -> None:
         self.journal.set_fact(self.bucket, _UPLOAD + upload_id, self.version.key if is_open else "")
+        if is_open:  # After a power cut, nothing else would free its parts.
+            self.journal.sync()
 
     def _layout(self) -> PartLayout:
         count, size_bytes = part_count(self.version.etag), self.version.size_bytes
@@ -157,6 +159,10 @@ class BodyTransfer:
     @property
     def _path(self) -> str:
         return f"{self.bucket}/{self.version.key}"
+
+
+def has_leftover_uploads(journal: ImportJournal, bucket: str) -> bool:
+    return bool(journal.facts(bucket, _UPLOAD))
 
 
 def abort_leftover_uploads(destination: S3Client, journal: ImportJournal, bucket: str) -> None:

@@ -1,0 +1,109 @@
+"""Reads some keys from MinIO's drives and from the cluster, and says which of their versions have not been moved."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain, groupby, takewhile
+from operator import attrgetter
+
+from objstore.admin.importing.drives.pair import DriveStores, listed_versions
+from objstore.admin.importing.drives.quorum import UNKNOWN
+from objstore.admin.importing.drives.volume import VolumeKey
+from objstore.admin.importing.plan import KeyPlan, plan_key
+from objstore.copying.s3.listing import listing_of, versions_of
+from objstore.copying.version import ListedObject
+from objstore.core.imported_ids import OWN_IDS
+from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.core.version_names import NULL
+
+PLACEHOLDER_ETAG = "592efd78df89afdc0b315a4a5b088173"
+"""The ETag in the row of a version that has not been moved."""
+
+
+@dataclass(frozen=True, slots=True)
+class KeyState:
+    """copies, placeholders: What the cluster lists, newest first.
+    plan: Compares the original with the copies.
+    """
+
+    original: VolumeKey
+    copies: Sequence[ListedObject]
+    placeholders: Sequence[ListedObject]
+    plan: KeyPlan
+
+    @property
+    def key(self) -> str:
+        return self.original.name
+
+    @property
+    def missing_bytes(self) -> int:
+        return sum(each.size_bytes for each in self.plan.missing)
+
+    @property
+    def refusals(self) -> list[tuple[str, str]]:
+        """The id and the refusal of each missing version, or nothing if any of them can be read."""
+        reasons = {each.id: each.refusal for each, _ in self.original.versions}
+        found = [(each.id, reasons[each.id]) for each in self.plan.missing]
+        return found if all(reason for _, reason in found) else []
+
+    @property
+    def unmoved(self) -> list[ListedObject]:
+        """The versions that are newer than every copy, oldest first. Without them, a read gets a wrong result."""
+        plan = self.plan
+        found = [each.version for each in takewhile(lambda each: each.copy is None, reversed(plan.versions))][::-1]
+        if plan.has_foreign or plan.surplus:  # MinIO's files may be the remains of a removal, or a client has written.
+            newest_ticks = max(each.ticks for each in self.copies)
+            return [each for each in found if each.ticks > newest_ticks + TICKS_PER_SECOND]
+        return found
+
+    @property
+    def would_regress(self) -> bool:
+        """Whether a copy would replace an unversioned object with an older state of it."""
+        return any(each.destination_id == NULL for each in self.plan.surplus) and all(
+            each.ticks < copy.ticks for each in self.plan.missing for copy in self.copies
+        )
+
+    @property
+    def has_own_placeholders(self) -> bool:
+        """Whether its placeholders are all there, and nothing has been written after them."""
+        if not self.placeholders or not self.placeholders[0].is_latest:
+            return False
+        unmoved = self.unmoved
+        stands_for_all = self.placeholders[0].id == NULL or any(each.id == UNKNOWN for each in unmoved)
+        return bool(unmoved) and (stands_for_all or len(self.placeholders) == len(unmoved))
+
+
+def read_states(stores: DriveStores, bucket: str, keys: Sequence[str]) -> list[KeyState]:
+    """Reads both stores afresh. The keys must be sorted. Raises ClientError or sqlite3.Error."""
+    listed = _listed(stores, bucket, keys) if keys else {}
+    return [state_of(stores, bucket, stores.source.volume.key(bucket, key), listed.get(key, ())) for key in keys]
+
+
+def states_in_both(stores: DriveStores, bucket: str) -> Iterator[KeyState]:
+    """Yields the keys that the cluster lists, and whose files MinIO's drives still have."""
+    versions = listing_of(stores.destination, bucket, is_versioned=True, headers=OWN_IDS)
+    for key, listed in groupby(versions, attrgetter("key")):
+        if (original := stores.source.volume.key(bucket, key)).versions:
+            yield state_of(stores, bucket, original, list(listed))
+
+
+def state_of(stores: DriveStores, bucket: str, original: VolumeKey, listed: Sequence[ListedObject]) -> KeyState:
+    source = list(listed_versions(original))
+    may_have_placeholders = all(each.etag != PLACEHOLDER_ETAG for each in source)
+    placeholders = [each for each in listed if may_have_placeholders and each.etag == PLACEHOLDER_ETAG]
+    copies = [each for each in listed if each not in placeholders] if placeholders else listed
+    plan = plan_key(source, copies, stores.journal.records(bucket, original.name))
+    return KeyState(original, copies, placeholders, plan)
+
+
+def _listed(stores: DriveStores, bucket: str, keys: Sequence[str]) -> dict[str, list[ListedObject]]:
+    first = versions_of(stores.destination, bucket, keys[0], is_versioned=True, headers=OWN_IDS)
+    following = listing_of(stores.destination, bucket, after=keys[0], is_versioned=True, headers=OWN_IDS)
+    others = takewhile(lambda each: each.key <= keys[-1], following) if keys[1:] else ()
+    found, wanted = defaultdict(list), set(keys)
+    for version in chain(first, others):
+        if version.key in wanted:
+            found[version.key].append(version)
+    return found

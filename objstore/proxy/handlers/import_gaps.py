@@ -1,0 +1,52 @@
+"""Refuses the requests whose result could be wrong, because they concern a bucket's gap (core/import_gaps.py)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from objstore.core.entries import key_of
+from objstore.core.import_gaps import IMPORT_GAP, ImportGap
+from objstore.core.info import ContainerInfo
+from objstore.core.names import RESERVED, ClientPath
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, retry_needed
+from objstore.object_access.subrequests import internal_environ, path_of
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED
+
+_REASON = "Some keys of this bucket have not been moved out of MinIO's files yet. Run `objstore status`."
+
+
+def absence_refusal(info: ContainerInfo, name: str, found: Mapping[str, str]) -> Response | None:
+    """Replaces a 404, unless the headers in `found` show a deletion."""
+    is_unknown = _is_in_gap(info, name) and not timestamp_in(found, CHANGED).is_set()
+    return retry_needed(_REASON) if is_unknown else None
+
+
+def write_refusal(
+    request: Request, path: ClientPath, info: ContainerInfo, read: Callable[[Request, ClientPath], Response]
+) -> Response | None:
+    """Admits a write only to a key that the store knows. The move could not add older versions to any other."""
+    if not _is_in_gap(info, path.obj or ""):
+        return None
+    key = path._replace(obj=key_of(path.obj or ""))
+    found = read(Request(internal_environ(request.environ, "HEAD", path_of(key))), key)
+    return retry_needed(_REASON) if found.status >= HTTPStatus.INTERNAL_SERVER_ERROR else None
+
+
+def listing_refusal(request: Request, info: ContainerInfo) -> Response | None:
+    """The versions of a single key are still listed, because reads and deletions of versions need them."""
+    if IMPORT_GAP not in info.sysmeta or request.method == "HEAD":
+        return None
+    prefix = request.query.get("prefix", "")
+    return retry_needed(_REASON) if RESERVED not in prefix and _is_in_gap(info, prefix) else None
+
+
+def deletion_refusal(info: ContainerInfo) -> Response | None:
+    """A bucket with a gap may not be empty."""
+    return retry_needed(_REASON) if ImportGap.of(info.sysmeta).prefixes else None
+
+
+def _is_in_gap(info: ContainerInfo, name: str) -> bool:
+    return IMPORT_GAP in info.sysmeta and ImportGap.of(info.sysmeta).covers(name)
