@@ -13,7 +13,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.runtime.disk.minio_drives import OWN_FOLDER
 from objstore.runtime.disk.whole_sync import sync_file_systems
 from objstore.runtime.process import lock
-from tests.clients.test_minio_continuation import items, listed
+from tests.clients.test_minio_continuation import items, link, listed
 from tests.clients.test_minio_move import JournalledMount, age, interrupted, minios_files, with_fault
 from tests.clients.test_minio_takeover import ROOT, VARIABLE, container, in_process
 from tests.support.cluster import PATIENCE_S, objstore, until
@@ -177,28 +177,34 @@ def test_a_move_that_runs_out_of_space_serves_what_it_has_and_goes_on_later(cont
 
 
 def test_a_bucket_or_a_folder_that_cannot_be_read_gets_503_until_it_can(container, tmp_path):
-    volume = Volume(tmp_path / "minio")
-    drive = volume.drives[0]
+    volume = Volume(tmp_path / "minio", FOUR)
     with volume.served() as minio:
-        for target in ("/plain", "/unknown", "/abandoned", "/plain/a", "/plain/inner/a", "/unknown/a", "/abandoned/a"):
+        for target in ("/plain", "/unknown", "/abandoned"):
             ok(minio.put(target))
+        put_setting(minio, "/plain?versioning", VERSIONING.format("Enabled"))
+        for target in ("/plain/a", "/unknown/a", "/abandoned/a"):
+            ok(minio.put(target))
+        version = ok(minio.put("/plain/inner/a")).headers["x-amz-version-id"]
         put_setting(minio, "/unknown?lifecycle", LIFECYCLE)
     age(volume)
-    settings = [drive / f".minio.sys/buckets/{name}/.metadata.bin/xl.meta" for name in ("unknown", "abandoned")]
-    for path in settings:
-        flip(path, 60)
-    (drive / "plain/inner").rename(tmp_path / "inner")
-    (drive / "plain/inner").symlink_to(tmp_path / "inner")
+    for drive in volume.drives:
+        for name in ("unknown", "abandoned"):
+            flip(drive / f".minio.sys/buckets/{name}/.metadata.bin/xl.meta", 60)
+        link(drive / "plain/inner", tmp_path / drive.name)
+    targets = ["/plain/a", "/plain/never", "/plain/inner/a", f"/plain/inner/a?versionId={version}"]
+    targets += ["/plain?prefix=inner/", "/plain?versions&prefix=inner/", "/unknown/a", "/unknown"]
     with serving(container, volume, "move-partial") as root:
-        targets = "/plain/a", "/plain/never", "/plain/inner/a", "/unknown/a", "/unknown"
-        assert [root.get(each).status for each in targets] == [200, 404, 503, 503, 503]
-    flip(settings[0], 60)
-    (drive / "plain/inner").unlink()
-    (tmp_path / "inner").rename(drive / "plain/inner")
-    shutil.rmtree(drive / "abandoned")
-    (drive / OWN_FOLDER / "import.db").write_bytes(b"damaged" * 1000)
+        assert [root.get(each).status for each in targets] == [200, 404] + [503] * 6
+        assert root.put("/plain/inner/a").status == root.delete("/plain/inner/a").status == 503
+        ok(root.put("/plain/new"))
+    for drive in volume.drives:
+        flip(drive / ".minio.sys/buckets/unknown/.metadata.bin/xl.meta", 60)
+        (drive / "plain/inner").unlink()
+        (tmp_path / drive.name).rename(drive / "plain/inner")
+        shutil.rmtree(drive / "abandoned")
+    (volume.drives[0] / OWN_FOLDER / "import.db").write_bytes(b"damaged" * 1000)
     with serving(container, volume) as root:
-        assert [root.get(each).status for each in (*targets, "/abandoned/a")] == [200, 404, 200, 200, 200, 404]
+        assert [root.get(each).status for each in (*targets, "/abandoned/a")] == [200, 404] + [200] * 6 + [404]
         assert root.get("/unknown?lifecycle").texts("Rule/ID") == ["old"] and not minios_files(volume)
 
 

@@ -169,9 +169,8 @@ class BucketMove:
         if not result.failure and len(result.exposed & result.postponed) <= _PLACEHOLDERS_MAX:
             with self._surviving():
                 self._cover_if_room(read_states(self._context.stores, self.name, sorted(result.exposed)))
-        prefixes = _WHOLE if result.exposed else tuple(sorted(result.folders))
-        if result.failure:
-            prefixes = earlier.prefixes if any(self._pair.source_versions()) else ()
+        is_uncovered = result.exposed or (result.failure and any(self._pair.source_versions()))
+        prefixes = earlier.prefixes if is_uncovered else tuple(sorted(result.folders))
         if self._clients is not None:
             self._cover(self._batch)
         elif prefixes == _WHOLE:  # A gap does not hide the older versions of a key.
