@@ -139,12 +139,12 @@ def test_a_key_whose_newest_version_is_left_out_does_not_show_an_older_one(conta
 
 def test_a_move_that_runs_out_of_space_serves_what_it_has_and_goes_on_later(container, tmp_path):
     original, volume = Volume(tmp_path / "minio"), Volume(tmp_path / "volume")
-    drive, names = volume.drives[0], [f"/many/{number:04}" for number in range(1200)]
+    drive, names = volume.drives[0], [f"/many/{number:04}" for number in range(100)]
     with original.served() as minio:
         for bucket in ("many", "others"):
             ok(minio.put(f"/{bucket}"))
         for target in names:
-            ok(minio.put(target, content(50_000)))
+            ok(minio.put(target, content(300_000)))
         ok(minio.put("/others/large", content(20 * MIB)))
         put_setting(minio, "/many?lifecycle", LIFECYCLE)
     with Mount(tmp_path, drive, "ext4", 300 * MIB):
@@ -170,8 +170,8 @@ def test_a_move_that_runs_out_of_space_serves_what_it_has_and_goes_on_later(cont
         (drive / ".filler").unlink()
         kill_at(container, volume, "between drives")
         with serving(container, volume) as root:
-            assert [f"/many/{key}" for key in root.keys("many")] == names[1:]
-            assert root.get(names[-1]).body == content(50_000) and root.get("/others/large").body == content(20 * MIB)
+            assert [f"/many/{key}" for key in root.keys("/many")] == names[1:]
+            assert root.get(names[-1]).body == content(300_000) and root.get("/others/large").body == content(20 * MIB)
             assert root.get("/many/never").status == 404 and "have not been moved" not in status(container, volume)
         assert not minios_files(volume) and (drive / OWN_FOLDER / "imported").read_text() == "complete\n"
 

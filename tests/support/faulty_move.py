@@ -8,7 +8,7 @@ import sys
 
 from objstore.admin.importing import keys
 from objstore.admin.importing.free_space import MoveSpace
-from objstore.admin.importing.moving import procedure, proof
+from objstore.admin.importing.moving import bucket, procedure, proof
 from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.cli.main import main
 from objstore.client.errors import RequestRefused
@@ -38,6 +38,7 @@ def _failing_bodies():
 
 def _miscount():
     MoveSpace.check = lambda self: None
+    bucket._PLACEHOLDERS_MAX = 20
 
 
 FAULTS = {"lacking fragment": _lacking_fragment, "failing bodies": _failing_bodies, "miscount": _miscount}

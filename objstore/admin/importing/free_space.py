@@ -116,7 +116,9 @@ class MoveSpace:
         limits = [float(_BATCH_BYTES_MAX)]
         for folders in self._by_pool.values():
             free_bytes, total_bytes = _free_space(folders)
-            limits.append((free_bytes - total_bytes * _RESERVE) / 2 / self._factor / self._largest_share(folders))
+            limits.append(
+                (free_bytes - total_bytes * _SERVERS_RESERVE) / 2 / self._factor / self._largest_share(folders)
+            )
         return int(min(limits))
 
     def stored_bytes(self, size_bytes: int) -> int:
