@@ -43,7 +43,7 @@ STEPS = {
 """The function before whose call the process dies, and the condition on its arguments, in the order of a move."""
 OTHER_STEPS = {
     "after the first bucket": (
-        bucket.BucketMove,
+        bucket.MovingBucket,
         "move_keys",
         lambda self: self.name not in ("first", "linked", "locks", "second"),
     ),

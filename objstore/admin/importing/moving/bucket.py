@@ -99,7 +99,7 @@ class Round:
     failure: str = ""
 
 
-class BucketMove:
+class MovingBucket:
     """The steps are prepare() or reopen(), any number of move_keys(), finish() after prepare(), and close().
 
     clients: None if the bucket has never been served.
@@ -381,7 +381,7 @@ class BucketMove:
             self.round.failure = described(error).removeprefix(f"{self.name}: ")
 
 
-def move_in_rounds(buckets: Sequence[BucketMove], context: MoveContext, *, patience_s: float) -> None:
+def move_in_rounds(buckets: Sequence[MovingBucket], context: MoveContext, *, patience_s: float) -> None:
     """Repeats the keys that have failed or found no space, as long as others make progress.
 
     patience_s: How long to wait for the space of aborted uploads, which the cluster frees in the background.

@@ -11,15 +11,13 @@ from operator import attrgetter
 from objstore.admin.importing.drives.pair import DriveStores, listed_versions
 from objstore.admin.importing.drives.quorum import UNKNOWN
 from objstore.admin.importing.drives.volume import VolumeKey
+from objstore.admin.importing.model import PLACEHOLDER_ETAG
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.copying.s3.listing import listing_of, versions_of
 from objstore.copying.version import ListedObject
 from objstore.core.imported_ids import OWN_IDS
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.version_names import NULL
-
-PLACEHOLDER_ETAG = "592efd78df89afdc0b315a4a5b088173"
-"""The ETag in the row of a version that has not been moved."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,7 +29,7 @@ from objstore.admin.importing.identities.ledger import IdentityLedger
 from objstore.admin.importing.identities.passes import copy_identities
 from objstore.admin.importing.identities.rehearsal import RehearsedAdmin
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.moving.bucket import BucketMove, MoveContext, move_in_rounds
+from objstore.admin.importing.moving.bucket import MoveContext, MovingBucket, move_in_rounds
 from objstore.admin.importing.moving.fence import fence
 from objstore.admin.importing.moving.host import MoveHost, RunningCluster
 from objstore.admin.importing.moving.removals import Removals
@@ -164,7 +164,7 @@ def _commit(host: MoveHost, volume: SurveyedVolume, cluster: RunningCluster) -> 
         files.take_spare()
 
 
-def _transfer(host: MoveHost, volume: SurveyedVolume, context: MoveContext) -> list[BucketMove]:
+def _transfer(host: MoveHost, volume: SurveyedVolume, context: MoveContext) -> list[MovingBucket]:
     display, survey, stores = host.display, volume.survey, context.stores
     display.notice(
         f"moving {survey.versions} version(s) with {describe_size(survey.size_bytes)} out of MinIO's files; "
@@ -178,14 +178,14 @@ def _transfer(host: MoveHost, volume: SurveyedVolume, context: MoveContext) -> l
         raise
     except Exception as error:  # The boundary of the identities, which a continuation can add later.
         display.problem(ImportProblem("", "identities", "", described(error)))
-    buckets = [BucketMove(context, name) for name in bucket_order(stores.source.volume, display.notice)]
+    buckets = [MovingBucket(context, name) for name in bucket_order(stores.source.volume, display.notice)]
     for bucket in buckets:  # This needs some space, which may be gone later.
         bucket.prepare()
     move_in_rounds(buckets, context, patience_s=PATIENCE_S)
     return buckets
 
 
-def _close(host: MoveHost, context: MoveContext, buckets: Sequence[BucketMove]) -> None:
+def _close(host: MoveHost, context: MoveContext, buckets: Sequence[MovingBucket]) -> None:
     host.files.release_spare()
     for bucket in buckets:
         bucket.finish()

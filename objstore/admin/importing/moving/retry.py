@@ -20,7 +20,7 @@ from objstore.admin.importing.drives.client import DriveS3
 from objstore.admin.importing.drives.listed_items import ListedItems
 from objstore.admin.importing.drives.volume import MinioVolume
 from objstore.admin.importing.free_space import MoveSpace
-from objstore.admin.importing.moving.bucket import BucketMove, MoveContext, move_in_rounds
+from objstore.admin.importing.moving.bucket import MoveContext, MovingBucket, move_in_rounds
 from objstore.admin.importing.moving.host import MoveHost, RunningCluster
 from objstore.admin.importing.moving.key_states import KeyState, read_states
 from objstore.admin.importing.moving.placeholders import Placeholders
@@ -202,7 +202,7 @@ def _retry_bucket(
     RetryNote(name, gap.text, is_suspended=False).write(files)
     placeholders.set_gap(ImportGap())
     clients = ServedBucket(context, files, RetryNote(name, gap.text, versioning_of(s3, name) == _SUSPENDED))
-    bucket, patience_s = BucketMove(context, name, clients), PATIENCE_S * has_leftover_uploads(journal, name)
+    bucket, patience_s = MovingBucket(context, name, clients), PATIENCE_S * has_leftover_uploads(journal, name)
     if clients.state.is_suspended:
         clients.note(())
         set_versioning(s3, name, _ENABLED)
