@@ -17,11 +17,11 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3.call import S3Call
-from objstore.s3.minio_extensions.steps import pace, step
 from objstore.s3.operations import listings, objects, tagging, versions
 from objstore.s3.protocol.documents import Content, element, parsed
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.snapshot_buckets import read_snapshot
+from objstore.s3.steps import pace, step
 
 PARAMETER = "metadata"
 KEYS_MAX = 250

@@ -24,10 +24,10 @@ from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3.actions import amend
 from objstore.s3.auth import signature_v4
 from objstore.s3.call import S3Call
-from objstore.s3.minio_extensions.steps import recorded, step
 from objstore.s3.operations import buckets, deletions, versions
 from objstore.s3.operations.removal_check import RemovalForecast
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
+from objstore.s3.steps import recorded, step
 
 HEADER = "x-minio-force-delete"
 VERSIONS_MAX = ITEMS_MAX

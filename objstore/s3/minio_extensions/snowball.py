@@ -27,13 +27,13 @@ from objstore.s3.call import S3Call
 from objstore.s3.forms.headers import headers_of
 from objstore.s3.minio_behaviour import stored_target
 from objstore.s3.minio_extensions.staging import staged_body
-from objstore.s3.minio_extensions.steps import recorded, step
 from objstore.s3.operations import objects
 from objstore.s3.operations.copying import SOURCE_HEADER
 from objstore.s3.operations.multipart import uploads
 from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.metadata import VERBATIM
 from objstore.s3.protocol.target import target_of
+from objstore.s3.steps import recorded, step
 
 HEADER = "x-amz-meta-snowball-auto-extract"
 FILES_MAX = ITEMS_MAX

@@ -15,11 +15,11 @@ from objstore.core.errors import BodyTooLarge
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.s3.call import S3Call
-from objstore.s3.minio_extensions.steps import step
 from objstore.s3.operations.multipart import parts, uploads
 from objstore.s3.operations.multipart.upload import opened
 from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.steps import step
 from objstore.wire.request import ALLOW_RESERVED
 
 _OF_THE_BODY = ("CONTENT_LENGTH", "HTTP_CONTENT_MD5", "HTTP_EXPECT", "HTTP_TRANSFER_ENCODING", "wsgi.input")

@@ -32,9 +32,9 @@ from objstore.object_layer import removal_checks
 from objstore.object_layer.service import ObjectService
 from objstore.s3.actions import amend
 from objstore.s3.call import S3Call
-from objstore.s3.minio_extensions.steps import step
 from objstore.s3.operations.versions import version_pages
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.steps import step
 
 DURATION_S_MAX = 10.0
 """After this time, a request ends with the key after which the next one continues."""

@@ -1,4 +1,4 @@
-"""Builds the calls for the S3 operations of which an extension consists.
+"""Builds the calls for the S3 operations of which an extension or a check consists.
 
 A step is authorized, limited and announced like a request that the client has sent itself. It has none of the headers
 of the client's request, except for those that the extension passes on.
