@@ -9,10 +9,18 @@ from dataclasses import replace
 
 from objstore.authz.admission import Admission
 from objstore.authz.admission_check import bucket_denial, with_terms
-from objstore.authz.check import denial, is_owner, is_system_request, policy_denial, side_effect_denial
+from objstore.authz.check import (
+    caller_has_policies,
+    denial,
+    is_owner,
+    is_system_request,
+    policy_denial,
+    side_effect_denial,
+)
 from objstore.authz.object_lock import is_permitted
 from objstore.authz.operation import S3Request
 from objstore.authz.original_time import importer_refusal
+from objstore.authz.removal import expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER, keep_operation, operation_of
 from objstore.core.names import ClientPath
 from objstore.core.undo import AT
@@ -48,6 +56,20 @@ def require(denied: Response | None) -> None:
 def owns_account(request: ObjectRequest) -> bool:
     """Is known once the request has been checked."""
     return is_owner(Request(request.environ))
+
+
+def has_identity_policies(request: ObjectRequest) -> bool:
+    return caller_has_policies(request.environ)
+
+
+def is_denied_by_policy(request: ObjectRequest) -> bool:
+    """Tells a Deny from a permission that is merely missing."""
+    return policy_denial(Request(request.environ)) is not None
+
+
+def removal_denial(request: ObjectRequest) -> Response | None:
+    """Checks a DELETE of a stored name, and whether a lock or a snapshot keeps it."""
+    return owner_denial(request) or expected_refusal(request.environ)
 
 
 def permits(request: ObjectRequest, action: str) -> bool:

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from objstore.authz.bucket_access import bucket_access
-from objstore.authz.check import caller_has_policies, policy_denial
 from objstore.authz.snapshots import dependence_refusal
 from objstore.core.errors import RetryNeeded
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.errors import OperationRefused
-from objstore.object_access.permissions import owner_denial, owns_account, require
+from objstore.object_access.permissions import has_identity_policies, owner_denial, owns_account, require
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_layer import locks
@@ -37,11 +35,6 @@ def check(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     return request.respond(Response(WOULD_SUCCEED))
 
 
-def is_denied_by_policy(request: ObjectRequest) -> bool:
-    """Tells a Deny from a permission that is merely missing."""
-    return policy_denial(Request(request.environ)) is not None
-
-
 def applies_to_all_keys(request: ObjectRequest) -> bool:
     """Returns whether a check that has passed would pass for every other object or version of the bucket."""
     info = request.info
@@ -50,4 +43,4 @@ def applies_to_all_keys(request: ObjectRequest) -> bool:
     access = bucket_access(info.sysmeta, request.path.container or "")
     if access is not None and access.policy is not None and not all(each.allows for each in access.policy.statements):
         return False
-    return owner_denial(request) is None and owns_account(request) and not caller_has_policies(request.environ)
+    return owner_denial(request) is None and owns_account(request) and not has_identity_policies(request)

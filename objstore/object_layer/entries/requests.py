@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import closing
 from functools import partial
 
-from objstore.authz.removal import expected_refusal
 from objstore.consistency.conflicts import (
     REREADS,
 )
@@ -23,7 +22,14 @@ from objstore.object_access import requested_locks
 from objstore.object_access.contents import ExactCopy
 from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
 from objstore.object_access.order import Exactly, Replicating
-from objstore.object_access.permissions import null_removal_denial, owner_denial, read_denial, require, write_denial
+from objstore.object_access.permissions import (
+    null_removal_denial,
+    owner_denial,
+    read_denial,
+    removal_denial,
+    require,
+    write_denial,
+)
 from objstore.object_access.request import ObjectRequest, is_enabled
 from objstore.object_access.store import ObjectStore, Written, is_gone, written_time
 from objstore.object_access.subrequests import as_marker, with_version
@@ -164,7 +170,7 @@ def check_removal(store: ObjectStore, request: ObjectRequest) -> None:
     """Raises OperationRefused if the proxy would refuse to remove the version that the request names."""
     key, at = KeyEntries.of(store, request), parse_id(request.version_id)
     removal = _of_null(key, request, _OF_ANY_ENTRY) if at is None else request.for_name(key.name_of(at), _OF_ANY_ENTRY)
-    require(owner_denial(removal) or expected_refusal(removal.environ))
+    require(removal_denial(removal))
 
 
 def _add_marker(key: KeyEntries, request: ObjectRequest) -> SubResponse:

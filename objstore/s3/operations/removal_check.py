@@ -27,6 +27,7 @@ from objstore.http.wsgi.environ import WSGIApp
 from objstore.http.wsgi.listing_rows import Row, rows_of
 from objstore.http.wsgi.response import JSON, Response
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.permissions import is_denied_by_policy
 from objstore.object_access.request import ObjectRequest, as_call
 from objstore.object_layer import removal_checks
 from objstore.object_layer.service import ObjectService
@@ -74,7 +75,7 @@ class RemovalForecast:
         def check(objects: ObjectService, request: ObjectRequest) -> SubResponse:
             nonlocal is_denied
             response = objects.check_delete(request)
-            is_denied = response.status == HTTPStatus.FORBIDDEN and removal_checks.is_denied_by_policy(request)
+            is_denied = response.status == HTTPStatus.FORBIDDEN and is_denied_by_policy(request)
             if response.status == removal_checks.WOULD_SUCCEED and request.path.obj is not None:
                 self.is_settled = removal_checks.applies_to_all_keys(request)
             return response
