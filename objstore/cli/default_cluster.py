@@ -107,4 +107,4 @@ def _is_path(word: str) -> bool:
 
 
 def _is_cluster(word: str) -> bool:
-    return any(presence.exists(Path(word, name)) for name in _CLUSTER_FILES)
+    return any(presence.is_reachable(Path(word, name)) for name in _CLUSTER_FILES)

@@ -57,6 +57,14 @@ class ClusterDirectory:
         own = (each for each in found if not (presence.is_symlink(each) and is_squatted(each.readlink().parent)))
         return cls(next((each.resolve() for each in own), root))
 
+    @classmethod
+    def is_named_by(cls, word: Path) -> bool:
+        """Returns whether a word that may also mean something else is the path of a cluster that this user can see."""
+        try:
+            return cls.named(word).exists
+        except OSError:  # After sudo, the working directory is often closed.
+            return False
+
     @property
     def etc(self) -> Path:
         return self.root / "etc"

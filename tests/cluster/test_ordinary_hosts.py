@@ -328,3 +328,19 @@ def test_a_running_store_of_another_user_is_not_reported_as_stopped(public, comm
         words = [*AS_UNKNOWN_USER, sys.executable, "-m", "objstore.cli.main", command, public / "store"]
         done = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_S)
     assert done.returncode == 78 and "Permission denied; run this as its owner" in done.stderr
+
+
+@as_root
+@pytest.mark.long
+def test_a_closed_home_and_working_directory_hinder_nothing(container, public, monkeypatch):
+    """sudo and a container's --user leave both."""
+    (public / "closed").mkdir(mode=0o700)
+    monkeypatch.chdir(public / "closed")
+    container.within, container.environ["HOME"] = AS_UNKNOWN_USER, str(public / "closed")
+    environ = container.environ | {"OBJSTORE_CLUSTER": str(public / "d1")}
+    with container.running("server", public / "d{1...2}", TMPDIR=public):
+        write_objects(container)
+        for words in ("env aws", "user list", "ls bucket", "traffic", "config get location", "ring status"):
+            command = [*AS_UNKNOWN_USER, container.program, *words.split()]
+            done = subprocess.run(command, env=environ, capture_output=True, text=True, timeout=PATIENCE_S)
+            assert done.returncode == 0, (words, done.stderr)

@@ -83,7 +83,7 @@ class TakeoverFiles:
 
     @property
     def has_mark(self) -> bool:
-        return any(presence.lexists(folder / MOVE_FILE) for folder in self.own)
+        return any(presence.is_usable_file(folder / MOVE_FILE) for folder in self.own)
 
     @property
     def is_moved(self) -> bool:
@@ -242,7 +242,7 @@ class TakeoverFiles:
 
     def _first(self, name: str) -> Path:
         paths = [folder / name for folder in self.own]
-        return next(filter(presence.exists, paths), paths[0])
+        return next(filter(presence.is_usable_file, paths), paths[0])
 
 
 def _result_on(own: Path) -> str:

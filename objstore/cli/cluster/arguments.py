@@ -73,7 +73,7 @@ def settle_directory_or_conf(
     """Sets either `directory` or the resolved `conf`, and the value in lower case or None. Raises CommandError."""
     first, given = arguments.directory, getattr(arguments, value)
     if first is not None and given is None:
-        is_value = str(first).lower() in choices and not ClusterDirectory.named(first).exists
+        is_value = str(first).lower() in choices and not ClusterDirectory.is_named_by(first)
         if is_value or arguments.conf is not None:
             arguments.directory, given = None, str(first)
     if arguments.conf is not None:

@@ -47,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def settle_directory(arguments: argparse.Namespace, environ: Mapping[str, str]) -> None:
     lone = str(arguments.directory)
-    if arguments.client is None and lone in FOR_SHELL and not ClusterDirectory.named(Path(lone)).exists:
+    if arguments.client is None and lone in FOR_SHELL and not ClusterDirectory.is_named_by(Path(lone)):
         arguments.directory, arguments.client = None, lone
     directory_or_default(arguments, environ)
 

@@ -27,7 +27,7 @@ def default_directory(environ: Mapping[str, str]) -> Path:
     if text and not text.startswith(SCHEMES):
         return Path(text)
     # An existing directory may be another user's node, beside which no second one should appear unnoticed.
-    if presence.exists(SYSTEM_DIRECTORY) or os.access(SYSTEM_DIRECTORY.parent, os.W_OK):
+    if presence.is_reachable(SYSTEM_DIRECTORY) or os.access(SYSTEM_DIRECTORY.parent, os.W_OK):
         return SYSTEM_DIRECTORY
     home = Path(environ.get("HOME") or Path.home())
     return Path(environ.get("XDG_STATE_HOME") or home / ".local" / "state") / "objstore" / "node"

@@ -33,7 +33,7 @@ from objstore.runtime.disk import presence
 def drive_paths(text: str) -> list[Path]:
     """Returns the drives that a source names, or none if it is not a path. Raises CommandError."""
     text = text.strip()
-    if presence.is_dir(text):
+    if presence.is_usable_dir(text):
         names = [text]
     elif text.startswith(("/", ".", "~")):
         try:

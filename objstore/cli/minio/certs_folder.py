@@ -46,10 +46,12 @@ def use(
     certificate, key = folder / CERTIFICATE_FILE, folder / KEY_FILE
     if password := variables.exact(PASSWORD_VARIABLE):
         os.environ[PASSWORD_VARIABLE] = password  # It may have come from a file.
+    # A container that runs as another user keeps root's HOME. Any other closed folder may hide certificates.
+    is_usable = bool(arguments.certs_dir or arguments.config_dir) or os.access(os.path.expanduser("~"), os.X_OK)
     _trust(folder, warn)
     if environ.keys() & {"OBJSTORE_TLS_CERT", "OBJSTORE_TLS_SELF_SIGNED"} and not arguments.certs_dir:
         return {}
-    if presence.lexists(certificate) or presence.lexists(key):
+    if is_usable and (presence.lexists(certificate) or presence.lexists(key)):
         for setting in (f"{role}.cert_dir" for role in CLIENT_FACING_ROLES):
             declaration.settings[setting] = checked(setting, "--certs-dir", str(folder))
         return {"OBJSTORE_TLS_CERT": str(certificate), "OBJSTORE_TLS_KEY": str(key)}
@@ -61,7 +63,7 @@ def use(
 def _trust(folder: Path, warn: Callable[[str], None]) -> None:
     """Trusts the authorities and, as MinIO does, the server's own certificate, which other sites may share."""
     authorities = []
-    for path in filter(presence.is_file, entries_of(folder / AUTHORITIES_FOLDER)):
+    for path in filter(presence.is_usable_file, entries_of(folder / AUTHORITIES_FOLDER)):
         try:
             authorities += certificates_in(path)
         except UnusableCertificate as error:

@@ -192,7 +192,7 @@ def _keys(
     pair = owner_key.chosen_pair(own | given)
     # MinIO's image reads these two secrets of Docker without any variable.
     files = {f"{_ACCESS_KEY}_FILE": str(SECRETS / "access_key"), f"{_SECRET_KEY}_FILE": str(SECRETS / "secret_key")}
-    if pair is None and all(map(presence.exists, files.values())):
+    if pair is None and all(map(presence.is_reachable, files.values())):
         pair = owner_key.chosen_pair(files)
     needs_secret = has_peers and not given_secret(environ)
     if pair is None:

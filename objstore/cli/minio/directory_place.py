@@ -126,7 +126,9 @@ def _off_drives(drives: Sequence[Path], environ: Mapping[str, str]) -> Path:
     """
 
     def is_suitable(folder: Path) -> bool:
-        is_writable = os.access(next(each for each in (folder, *folder.parents) if presence.exists(each)), os.W_OK)
+        is_writable = os.access(
+            next(each for each in (folder, *folder.parents) if presence.is_reachable(each)), os.W_OK
+        )
         is_on_drive = any(folder.is_relative_to(os.path.realpath(drive)) for drive in drives)
         return is_writable and not is_on_drive and not minio_refusal(folder)
 

@@ -45,7 +45,7 @@ def plan(named: Sequence[Path], terminal: Terminal, *, has_peers: bool) -> tuple
         raise CommandError(f"{VARIABLE}={text!r:.80}: expected {expected}", code=USAGE)
     files, (kind, accepts_losses) = TakeoverFiles(named), _MODES[text.lower()]
     own, minios = files.own, files.minios
-    has_begun = any(map(presence.is_dir, own))
+    has_begun = any(map(presence.is_usable_dir, own))
     if files.is_moved and not files.result:
         return own, _resumed_move(
             files, terminal, accepts_losses=(kind, accepts_losses) == (MOVE, True), has_peers=has_peers

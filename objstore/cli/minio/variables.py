@@ -96,4 +96,4 @@ def _value_in_file(place: str, name: str, text: str, warn: Callable[[str], None]
 
 
 def _file(path: str) -> str:
-    return str(SECRETS / path) if path and presence.is_file(SECRETS / path) else path
+    return str(SECRETS / path) if path and presence.is_usable_file(SECRETS / path) else path

@@ -85,7 +85,7 @@ def _drives(paths: Sequence[Path], root: Path) -> list[Path]:
     clusters: dict[Path, str] = {}
     for given in paths:
         path = Path(os.path.realpath(given.expanduser()))
-        data = path / LINKED_DATA if presence.is_dir(path / LINKED_DATA) else path
+        data = path / LINKED_DATA if presence.is_usable_dir(path / LINKED_DATA) else path
         if root.is_relative_to(path):
             raise CommandError(f"{root}: is on the drive {given}; name a folder elsewhere", code=USAGE)
         try:

@@ -151,7 +151,7 @@ def _run(kind: str, arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _locate(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only: bool) -> DatabaseFileInfo:
     """Adds the ring location to a snapshot. An explicit swift_dir must be usable, but /etc/swift may be missing."""
-    if is_stat_only or (swift_dir is None and not presence.exists(DEFAULT_SWIFT_DIR / "swift.conf")):
+    if is_stat_only or (swift_dir is None and not presence.is_reachable(DEFAULT_SWIFT_DIR / "swift.conf")):
         return DatabaseFileInfo(path, snapshot, None, None, ())
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
     ring_file = swift_dir / f"{snapshot.kind}.ring.gz"

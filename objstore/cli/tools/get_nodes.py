@@ -159,7 +159,7 @@ def _ring_file(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
         if not arguments.words:
             raise CommandError("specify a ring file, or a policy with -P; see --help", code=USAGE)
         ring = Path(arguments.words[0])
-        if not ring.name.endswith(".ring.gz") and not presence.exists(ring):
+        if not ring.name.endswith(".ring.gz") and not presence.is_reachable(ring):
             raise CommandError(
                 f"{ring}: expected a ring file first, such as {DEFAULT_SWIFT_DIR}/object.ring.gz, or a policy with -P",
                 code=USAGE,

@@ -192,7 +192,7 @@ def _damage(stored: StoredFile, digest: str, crc: int | None) -> list[str]:
 
 def _place(stored: StoredFile, swift_dir: Path | None) -> tuple[dict[str, object], list[str]]:
     """Returns where the file belongs, and the problems with its actual location. Both are empty without swift.conf."""
-    if swift_dir is None and not presence.exists(DEFAULT_SWIFT_DIR / "swift.conf"):
+    if swift_dir is None and not presence.is_reachable(DEFAULT_SWIFT_DIR / "swift.conf"):
         return {}, []
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
     digest = load_cluster(swift_dir).secrets.digest(*stored.name.split("/", 3)[1:])

@@ -71,7 +71,7 @@ class Healthcheck:
         return response(environ, start_response)
 
     def _is_disabled(self) -> bool:
-        return bool(self._disable_path) and presence.exists(self._disable_path)
+        return bool(self._disable_path) and presence.is_reachable(self._disable_path)
 
     def _is_pending(self, path: str, readiness: Readiness) -> bool:
         """Returns whether the probe waits for buckets. None does while the cluster cannot create them."""

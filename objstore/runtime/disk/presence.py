@@ -41,8 +41,13 @@ def is_usable_dir(path: str | Path) -> bool:
 
 
 def is_usable_file(path: str | Path) -> bool:
-    """Returns False also after an error. It is for a file that every drive has, so that one of them may fail."""
+    """Returns False also after an error. It is for one of several files, of which any may be on a failing drive."""
     return os.path.isfile(path)
+
+
+def is_reachable(path: str | Path) -> bool:
+    """Returns False also after an error. It is for a place that is merely tried, such as a default or a guess."""
+    return os.path.exists(path)
 
 
 def matching(directory: Path, pattern: str) -> list[Path]:

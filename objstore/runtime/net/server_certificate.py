@@ -114,7 +114,7 @@ def pairs_below(folder: str) -> list[tuple[str, str]]:
     """Returns the certificate file and the key file of each subfolder that has both."""
     folders = [each for each in entries_of(Path(folder)) if each.name != AUTHORITIES_FOLDER] if folder else []
     pairs = [(str(each / CERTIFICATE_FILE), str(each / KEY_FILE)) for each in folders]
-    return [pair for pair in pairs if all(map(presence.is_file, pair))]
+    return [pair for pair in pairs if all(map(presence.is_reachable, pair))]
 
 
 def entries_of(folder: Path) -> list[Path]:
