@@ -35,6 +35,8 @@ from tests.support.planting import Drives
 COMMAND = re.compile(r"\b(objstore|chmod|cp|ss|rm|mv|mkdir|apt|ulimit|ip|iostat) .*")
 OF_THE_MACHINE = ("apt install rsync", "ulimit -Hn", "ip addr", "iostat -x")
 """These commands change or show the machine, which a test must leave alone."""
+RESTART = "restart objstore server"
+"""tests/clients/test_minio_leftovers.py follows this advice, which needs MinIO."""
 
 
 class Patient:
@@ -327,6 +329,7 @@ def test_every_advised_command_is_in_the_tables(tool):
         SITE,
         REPLICATION,
         TAKE_OVER,
+        RESTART,
         *OF_THE_MACHINE,
         *(row[1] for row in (*REPAIRS.values(), *SHOWING.values()) if row[0] == tool),
     ]

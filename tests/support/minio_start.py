@@ -90,7 +90,7 @@ class Container:
 
     def _command(self, words, host="127.0.0.1"):
         addresses = ["--address", f"{host}:{self.address[1]}", "--console-address", f"{host}:{self.console_port}"]
-        return [*self.within, self.program, *map(str, words), *(addresses if host else [])]
+        return [*self.within, self.program, *map(str, words), *([] if host is None else addresses)]
 
     def _is_ready(self):
         return self.client().get("/minio/health/cluster").status == 200

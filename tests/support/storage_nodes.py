@@ -27,6 +27,7 @@ from objstore.container import account_update
 from objstore.container.app import app_factory as container_factory
 from objstore.db import second_copy
 from objstore.db.pending import journal
+from objstore.http.client.peer_identity import calling_as
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.response import plain
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, call
@@ -38,6 +39,7 @@ from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from tests.support import idle_clock
 from tests.support.databases import merge_pending_rows
+from tests.support.open_traffic import OPEN
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device
 from tests.support.stored_formats import STORED_FORMAT
@@ -255,7 +257,8 @@ class StorageNodes:
 
     def proxy(self, **settings):
         """Returns a new proxy. Proxies that were created long before it lose their idle connections."""
-        app = proxy_factory({"swift_dir": str(self.directory)}, **self.proxy_settings | settings)
+        with calling_as(OPEN):  # A test may ask for it in any green thread.
+            app = proxy_factory({"swift_dir": str(self.directory)}, **self.proxy_settings | settings)
         self._proxy_pools.append(app._services.caller.pool)
         if len(self._proxy_pools) > _CONNECTED_PROXIES:
             self._proxy_pools.popleft().close()

@@ -66,6 +66,8 @@ def check_clock_skew(
         others = [host for host in hosts(sorted(rings)) if (host.ip, host.port) not in own]
     except RingFileError:
         return
+    if not others:
+        return
     ask = ask or partial(query_hosts, traffic=traffic_of(servers[0].swift_dir))
     responses = {host.ip: found[_TIME] for host, found in ask(others, [_TIME], _QUERY_TIMEOUT_S).items()}
     for ip, response in responses.items():

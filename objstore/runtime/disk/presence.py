@@ -15,7 +15,13 @@ _ABSENT = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLON
 
 
 def exists(path: str | Path) -> bool:
-    return _mode(path) is not None
+    try:  # This repeats _mode(), because every request calls it several times.
+        os.stat(path)
+    except FileNotFoundError:
+        return False
+    except OSError, ValueError:
+        return _mode(path) is not None
+    return True
 
 
 def lexists(path: str | Path) -> bool:

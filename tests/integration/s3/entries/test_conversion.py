@@ -71,8 +71,16 @@ def with_few_versions(s3, *, is_native):
     return bucket
 
 
+class BucketWithHiddenKey(VersionedBucket):
+    def versions(self, query=""):
+        """Only Swift's format lists a version of the key `hidden` as the latest (doc/s3-versions.md)."""
+        return [
+            (key, id_, "" if key == "hidden" else latest, *rest) for key, id_, latest, *rest in super().versions(query)
+        ]
+
+
 def with_every_kind_of_version(s3, *, is_native):
-    bucket = VersionedBucket(s3)
+    bucket = BucketWithHiddenKey(s3)
     for key in ("plain", "replaced", "deleted", "promoted", "suspended", "d/null-marker"):
         bucket.put(key, key.encode(), {"x-amz-meta-age": "old"})
     assert bucket("PUT", "replaced", "tagging", body=TAGS).status == 200
