@@ -34,7 +34,7 @@ from objstore.cluster.local.identity import inspecting_guards
 from objstore.cluster.local.servers import read_servers, recon_directories
 from objstore.cluster.recovery.drive_copies import CopyResult, CopyWriter, EtcSnapshot, read_record
 from objstore.cluster.recovery.drive_places import NodePlaces, has_outside_drives, node_places, remember_links
-from objstore.cluster.recovery.etc_files import EtcSignature, NotCopied, signature_of
+from objstore.cluster.recovery.etc_files import BeingChanged, EtcSignature, NotCopied, signature_of
 from objstore.cluster.recovery.etc_repair import restore_files
 from objstore.cluster.recovery.recovery_key import FILE_NAME as RECOVERY_KEY
 from objstore.cluster.recovery.recovery_key import is_well_formed, read_recovery_key, recovery_secret
@@ -46,7 +46,7 @@ from objstore.cluster.trust.live_traffic import read_policy
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.consistency.quorum import majority
-from objstore.core.errors import DomainError
+from objstore.core.errors import DomainError, LockTimeout
 from objstore.node.keymaster_check import keymaster_problems
 from objstore.ring.builder.file import load_builder
 from objstore.ring.identity.drive_guard import DriveGuard
@@ -64,8 +64,8 @@ _POLLS_PER_PASS = 5
 """The drives are checked at this interval even if nothing has changed, because they may return or be replaced."""
 _DRIVES_S, _SUPERVISOR_S = 10.0, 1.0
 """How long a pass waits for the drives, in the thread and in the supervisor."""
-_CHANGE_DEADLINES_S = (1.0, 3.0, 10.0)
-"""How long each attempt to copy a change waits. They end once most drives have it, so a hung one costs little."""
+_CHANGE_S, _ATTEMPT_S, _PAUSE_S = 30.0, 1.0, 0.1
+"""How long a change waits for most drives, which may have to spin up, and how long each attempt waits for all."""
 _SMALL_BYTES = 1 << 18
 """Every pass verifies the files up to this size. Large rings and builders are verified before they are copied."""
 _log = logging.getLogger("objstore.drives")
@@ -146,18 +146,22 @@ def copy_change(directory: ClusterDirectory) -> tuple[bool, list[str]]:
 
 
 def _copy_patiently(directory: ClusterDirectory) -> tuple[bool, list[str]]:
-    result, problems = CopyResult([], {}), []
-    for deadline_s in _CHANGE_DEADLINES_S:
+    deadline_s = time.monotonic() + _CHANGE_S
+    while True:
         try:
             nodes = node_places(directory)
             drives = {path: is_usable for _, path, is_usable in _drives_of(nodes)}
-            result = _new_writer(directory, nodes)[1].write(drives, deadline_s)
-            problems = _stale(result) or ([] if result.current else ["no drive is usable"])
-            if len(result.current) >= majority(len(drives)):
-                break
-        except (DomainError, ConfigError, OSError) as error:  # Another change may have overlapped.
-            problems = [_not_copied(error)]
-    return bool(result.current), problems
+            result = _new_writer(directory, nodes)[1].write(drives, _ATTEMPT_S)
+            outcome = bool(result.current), _stale(result) or ([] if result.current else ["no drive is usable"])
+            if result.is_final or len(result.current) >= majority(len(drives)):
+                return outcome
+        except (BeingChanged, LockTimeout, FileNotFoundError) as error:  # Another change overlaps this one.
+            outcome = False, [_not_copied(error)]
+        except (DomainError, ConfigError, OSError) as error:
+            return False, [_not_copied(error)]
+        if time.monotonic() >= deadline_s:
+            return outcome
+        time.sleep(_PAUSE_S)
 
 
 def with_keeper(program: Program, directory: ClusterDirectory) -> Program:

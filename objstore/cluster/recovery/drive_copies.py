@@ -26,7 +26,7 @@ from typing import NamedTuple
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery import etc_files
-from objstore.cluster.recovery.etc_files import GENERATION_FILE, EtcSignature, NotCopied
+from objstore.cluster.recovery.etc_files import GENERATION_FILE, BeingChanged, EtcSignature, NotCopied
 from objstore.cluster.recovery.recovery_key import read_recovery_key
 from objstore.cluster.recovery.sealed_copy import CopyHeader, SealingSecret, UnusableCopy, read_copy, seal
 from objstore.cluster.state import members
@@ -41,6 +41,7 @@ from objstore.wire.identity import cluster_id
 
 _DELIBERATE = "any"
 _LOCK_S = 1.0
+_SILENT, _LOCKED = "it does not respond", "another process is writing it"
 
 
 class GenerationRecord(NamedTuple):
@@ -132,10 +133,14 @@ class _Copy:
 
 
 class CopyResult(NamedTuple):
-    """The drives that have the snapshot, and the reason for each usable one that has not."""
+    """The drives that have the snapshot, and the reason for each usable one that has not.
+
+    is_final: No drive was too slow or locked, so another attempt would have the same result.
+    """
 
     current: list[Path]
     problems: dict[Path, str]
+    is_final: bool
 
 
 class CopyWriter:
@@ -158,9 +163,10 @@ class CopyWriter:
         deadline_s: The time for reading the drives, and again for writing them.
         """
         calls = {str(drive): partial(self._read, drive, is_usable) for drive, is_usable in drives.items()}
-        held = {Path(drive): found[0] for drive, found in call_on_drives(calls, deadline_s).items() if found}
+        read = call_on_drives(calls, deadline_s)
+        held = {Path(drive): found[0] for drive, found in read.items() if found}
         if not held:
-            return CopyResult([], {})
+            return CopyResult([], {}, len(read) == len(drives))
         if self._copy is None:
             with self._fs.lock_directory(str(self._directory.root), deadline_s):
                 self._copy = self._next_copy([header for header in held.values() if header])
@@ -177,14 +183,15 @@ class CopyWriter:
                 outdated.append(drive)
         writes = {str(drive): partial(self._write, drive, copy.header, copy.data) for drive in outdated}
         results = call_on_drives(writes, deadline_s)
-        problems |= {drive: results.get(str(drive), "it does not respond") for drive in outdated}
+        problems |= {drive: results.get(str(drive), _SILENT) for drive in outdated}
         problems = {drive: problem for drive, problem in problems.items() if problem}
-        return CopyResult([drive for drive in held if drive not in problems], problems)
+        is_final = len(read) == len(drives) and {_SILENT, _LOCKED}.isdisjoint(problems.values())
+        return CopyResult([drive for drive in held if drive not in problems], problems, is_final)
 
     def _next_copy(self, held: Sequence[CopyHeader]) -> _Copy:
         """Chooses and records the snapshot's generation."""
         if etc_files.signature_of(self._directory.etc) != self._snapshot.signature:
-            raise NotCopied(f"{self._directory.etc} is being changed")
+            raise BeingChanged(self._directory.etc)
         own, record = self._snapshot.header, read_record(self._directory)
         newest = max(held, key=lambda header: header.generation, default=None)
         if record is None and newest is not None:
@@ -229,5 +236,5 @@ class CopyWriter:
         except OSError as error:
             return error.strerror or str(error)
         except LockTimeout:
-            return "another process is writing it"
+            return _LOCKED
         return ""

@@ -35,6 +35,13 @@ class NotCopied(DomainError):
     """The configuration cannot be copied in its present state. The message gives the reason."""
 
 
+class BeingChanged(NotCopied):
+    """Another process has changed the configuration meanwhile, so a later attempt can succeed."""
+
+    def __init__(self, etc: Path) -> None:
+        super().__init__(f"{etc} is being changed")
+
+
 def signature_of(etc: Path) -> EtcSignature:
     """Raises NotCopied or OSError."""
     found: EtcSignature = {}
@@ -58,7 +65,7 @@ def encoded(etc: Path, signature: EtcSignature) -> bytes:
         if stat.S_ISREG(mode):
             files[name]["data"] = base64.b64encode((etc / name).read_bytes()).decode()
     if signature_of(etc) != signature:
-        raise NotCopied(f"{etc} is being changed")
+        raise BeingChanged(etc)
     return json.dumps(files).encode()
 
 

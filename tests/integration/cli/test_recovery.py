@@ -3,6 +3,7 @@
 import errno
 import io
 import shutil
+import threading
 
 import pytest
 
@@ -13,11 +14,14 @@ from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.etc_checksums import RECORD_FILE
 from objstore.cluster.local.identity import drive_guard
+from objstore.cluster.recovery import drive_copies
 from objstore.cluster.recovery.drive_places import node_places
+from objstore.cluster.recovery.etc_files import BeingChanged
 from objstore.cluster.recovery.recovery_key import read_recovery_key
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import SyncStateStore
+from objstore.node import drive_keeper
 from objstore.node.drive_keeper import DriveKeeper
 from objstore.ring.identity.drive_label import COPY_PATH
 from objstore.runtime.clock import SystemClock
@@ -365,3 +369,27 @@ def test_the_same_command_finds_a_drive_whose_link_was_lost(site):
     (site.directory.nodes / "n1" / "b").unlink()
     assert objstore("drive", "replace", site.directory.root, "n1", "b")[0] == 0
     assert site.places() == ["a", "b", "c"] and files_in(site.root / "b") == before
+
+
+def test_a_command_waits_for_drives_that_have_to_spin_up(site, monkeypatch):
+    is_awake, read = threading.Event(), drive_copies.read_copy
+    monkeypatch.setattr(drive_copies, "read_copy", lambda drive: is_awake.wait(PATIENCE_S) and read(drive))
+    monkeypatch.setattr(drive_keeper, "_ATTEMPT_S", 0.05)
+    monkeypatch.setattr(drive_keeper.time, "sleep", lambda _: is_awake.set())
+    (site.directory.etc / "note").write_text("new")
+    assert drive_keeper.copy_change(site.directory) == (True, [])
+    site.lose()
+    site.start("a", "b", "c", environ=site.key)
+    assert site.note == "new"
+
+
+def test_a_writer_that_was_overtaken_leaves_the_later_copy(site):
+    (site.directory.etc / "note").write_text("earlier")
+    secrets = list(drive_keeper.directory_secrets(site.directory))
+    late = drive_copies.CopyWriter(site.directory, drive_copies.EtcSnapshot.take(site.directory.etc), secrets, Fs())
+    site.change("later")
+    with pytest.raises(BeingChanged):
+        late.write({site.root / "a/objstore-data": lambda: True}, PATIENCE_S)
+    site.lose()
+    site.start("a", environ=site.key)
+    assert site.note == "later"
