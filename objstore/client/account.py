@@ -37,6 +37,7 @@ class ListingEntry:
     count: The number of objects in a container.
     is_directory: The entry is a common prefix of names that were rolled up at the delimiter.
     is_manifest: The entry is a static large object. This is set only if the cluster's listings report it.
+    is_multipart: That manifest is the result of a multipart upload.
     """
 
     name: str
@@ -47,6 +48,7 @@ class ListingEntry:
     count: int = 0
     is_directory: bool = False
     is_manifest: bool = False
+    is_multipart: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -335,4 +337,5 @@ def _row(item: Any) -> ListingEntry:
         str(item.get("last_modified", "")),
         int(item.get("count", 0)),
         is_manifest="slo_etag" in item,
+        is_multipart="slo_etag" in item and "s3_etag" in item,
     )

@@ -1,7 +1,9 @@
 """objstore bucket against the endpoint. The results are checked with independently signed S3 requests."""
 
+import hashlib
 import http.client
 import json
+import re
 import uuid
 from contextlib import closing
 from urllib.parse import urlsplit
@@ -212,7 +214,19 @@ def test_a_recursive_deletion_that_would_be_refused_deletes_nothing(commands, s3
 
 def test_rm_counts_objects_and_neither_requests_nor_segments(commands, partly_protected):
     code, output, _ = commands("rm", "-r", "--yes", f"{partly_protected}/keep", f"{partly_protected}/other")
-    assert (code, output) == (1, "10 deleted, 1 failed\n")
+    assert (code, output) == (1, "0 deleted, 1 failed\n")
+    assert commands("rm", "-r", "--yes", f"{partly_protected}/other")[:2] == (0, "10 deleted\n")
+
+
+def test_rm_deletes_a_multipart_object_without_reading_it(commands, s3, bucket):
+    upload = re.search(rb"<UploadId>(.*?)<", s3("POST", f"/{bucket}/parts?uploads")[-1])[1].decode()
+    assert s3("PUT", f"/{bucket}/parts?partNumber=1&uploadId={upload}", b"part")[0] == 200
+    part = f"<Part><PartNumber>1</PartNumber><ETag>{hashlib.md5(b'part').hexdigest()}</ETag></Part>"
+    document = f"<CompleteMultipartUpload>{part}</CompleteMultipartUpload>".encode()
+    assert s3("POST", f"/{bucket}/parts?uploadId={upload}", document)[0] == 200
+    deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/*"}
+    assert s3("PUT", f"/{bucket}?policy", json.dumps({"Version": "2012-10-17", "Statement": [deny]}).encode())[0] < 300
+    assert commands("rm", "-r", "--yes", bucket)[:2] == (0, "1 deleted\n")
 
 
 def test_rm_leaves_a_bucket_with_a_trash_as_it_is(commands, s3, bucket):

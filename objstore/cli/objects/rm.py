@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import itertools
 import json
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -72,8 +71,11 @@ class _Tally:
 def _remove_all(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     tally = _Tally()
     try:
-        for where in arguments.places:
-            _remove(account, where, arguments, terminal, tally)
+        if arguments.recursive:
+            _remove_trees(account, arguments, terminal, tally)
+        else:
+            for where in arguments.places:
+                _remove_object(account, where, arguments, tally)
     except BaseException:
         if tally.deleted or tally.errors:
             _report(tally, arguments, terminal)
@@ -98,16 +100,16 @@ def _report(tally: _Tally, arguments: argparse.Namespace, terminal: Terminal) ->
         terminal.report_problem(f"and {len(errors) - _ERRORS_SHOWN} more; --json lists them all")
 
 
-def _remove(
-    account: Account, where: RemoteLocation, arguments: argparse.Namespace, terminal: Terminal, tally: _Tally
-) -> None:
+def _remover(account: Account, where: RemoteLocation, arguments: argparse.Namespace, tally: _Tally) -> Remover | None:
     container = container_headers(account, where.container, where.name)
     if container is None:
         tally.add(0, [(str(where), "no such bucket")])
-        return
-    remover = Remover(account, container, keeps_segments=arguments.keep_segments)
-    if arguments.recursive:
-        _remove_tree(account, remover, where, arguments, terminal, tally)
+        return None
+    return Remover(account, container, keeps_segments=arguments.keep_segments)
+
+
+def _remove_object(account: Account, where: RemoteLocation, arguments: argparse.Namespace, tally: _Tally) -> None:
+    if (remover := _remover(account, where, arguments, tally)) is None:
         return
     try:
         removed = remover.one(where) or Removed(0, ((str(where), "no such object"),))
@@ -116,29 +118,33 @@ def _remove(
     tally.add(removed.count, removed.errors)
 
 
-def _remove_tree(
-    account: Account,
-    remover: Remover,
-    where: RemoteLocation,
-    arguments: argparse.Namespace,
-    terminal: Terminal,
-    tally: _Tally,
-) -> None:
-    rows = _rows(account, where)
-    first = next(rows, None)
-    if first is None and where.name:
-        tally.add(0, [(str(where), "no such object or folder")])
-        return
-    if not arguments.yes:
-        _confirm(where, terminal)
-    if refusal := _refusal(account, where, first):
-        tally.add(0, [(str(where), refusal)])
-        return
-    earlier_errors = len(tally.errors)
-    _run(account, remover.jobs(where.container, itertools.chain([first] if first else [], rows)), terminal, tally)
-    if not where.name and len(tally.errors) == earlier_errors:
-        remove_container(account, where.container)
-        _remove_if_empty(account, where.segments_container)
+def _remove_trees(account: Account, arguments: argparse.Namespace, terminal: Terminal, tally: _Tally) -> None:
+    """Confirms and checks all places before it deletes the first."""
+    trees, is_refused = [], False
+    for where in arguments.places:
+        if (remover := _remover(account, where, arguments, tally)) is None:
+            continue
+        first = next(_rows(account, where), None)
+        if first is None and where.name:
+            tally.add(0, [(str(where), "no such object or folder")])
+            continue
+        if not arguments.yes:
+            _confirm(where, terminal)
+        if refusal := _refusal(account, where, first):
+            tally.add(0, [(str(where), refusal)])
+            is_refused = True
+        trees.append((where, remover))
+    removed_buckets = set[str]()
+    for where, remover in () if is_refused else trees:
+        if where.container in removed_buckets:
+            continue
+        earlier_errors = len(tally.errors)
+        _run(account, remover.jobs(where.container, _rows(account, where)), terminal, tally)
+        if not where.name and len(tally.errors) == earlier_errors:
+            remove_container(account, where.container)
+            removed_buckets.add(where.container)
+            if _remove_if_empty(account, where.segments_container):
+                removed_buckets.add(where.segments_container)
 
 
 def _refusal(account: Account, where: RemoteLocation, first: ListingEntry | None) -> str:
@@ -154,10 +160,11 @@ def _refusal(account: Account, where: RemoteLocation, first: ListingEntry | None
     return ""
 
 
-def _remove_if_empty(account: Account, container: str) -> None:
-    """Deletes the segments container of a deleted container, unless it still contains objects."""
+def _remove_if_empty(account: Account, container: str) -> bool:
+    """Deletes the segments container of a deleted container, unless it still has objects. Returns whether it did."""
     with suppress(RequestRefused):
-        account.delete(f"/{container}")
+        return account.delete(f"/{container}")
+    return False
 
 
 def _run(account: Account, jobs: Iterator[TransferJob], terminal: Terminal, tally: _Tally) -> None:

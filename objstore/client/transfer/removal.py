@@ -55,7 +55,9 @@ class Remover:
         most = max(1, self._account.bulk_lines)
         for row in rows:
             place = RemoteLocation(container, row.name)
-            if row.is_manifest and self._with_segments:
+            # Unlike Swift, objstore frees the parts of an upload itself, which needs no permission to read the object.
+            frees_parts = row.is_multipart and "removal_check" in self._account.info
+            if row.is_manifest and self._with_segments and not frees_parts:
                 yield _job([place.path], partial(self._large, place.path))
                 continue
             waiting.append(place.path)
