@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import logging
 import math
+from time import monotonic
 
 from objstore.http.client.errors import AuthenticationFailed
-from objstore.runtime.green import monotonic
 
 LOG_EVERY_S = 60.0
 _log = logging.getLogger("objstore.peers")
