@@ -150,6 +150,7 @@ def test_the_steps_of_a_drain_follow_by_themselves_as_the_replicators_get_on(mac
     assert first.request("PUT", "/c")[0] in (201, 202)
     for number in range(30):
         assert first.request("PUT", f"/c/{number}", b"%d" % number)[0] == 201
+    machines.all[1].device_path("n2", "d2").mkdir()
     for words in (("add", "n2", "d2"), ("drain", "n2", "d1")):
         code, output, error = objstore("drive", words[0], third.directory.root, *words[1:], "--yes")
         assert code == 0, output + error

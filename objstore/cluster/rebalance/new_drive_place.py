@@ -3,7 +3,7 @@
     the node's drives are               the new drive is                        its directory
     links (setup/linked_drives.py)      any path                                must exist
     siblings, such as /srv/node/d1      a sibling, by its name or its path      must exist
-    folders in DIR/nodes/NODE           a sibling, by its name or its path      is created
+    folders in DIR                      a sibling, by its name or its path      is created
 
 A typo or a forgotten mount must not put data on the system's disk, or two replicas on one disk.
 """
@@ -103,7 +103,7 @@ class NodeDrivePlaces:
                     f"{new.path.name}: {self.node} has no such drive; give the path at which the new drive is mounted, "
                     f"such as /mnt/{new.path.name}"
                 )
-            if new.is_linked or self.directory.nodes not in new.path.parents:
+            if new.is_linked or self.directory.root not in new.path.parents:
                 raise DriveError(f"{new.root}: the directory does not exist on {self.node}; mount the drive there")
         others = self._others(new)
         for outer in (self.directory.etc, self.directory.nodes, *(each.data for each in others)):
