@@ -14,7 +14,7 @@ from objstore.runtime.disk.minio_drives import OWN_FOLDER
 from objstore.runtime.disk.whole_sync import sync_file_systems
 from objstore.runtime.process import lock
 from tests.clients.test_minio_continuation import items, link, listed
-from tests.clients.test_minio_move import JournalledMount, age, interrupted, minios_files, with_fault
+from tests.clients.test_minio_move import WORN_BYTES, JournalledMount, age, interrupted, minios_files, with_fault
 from tests.clients.test_minio_takeover import ROOT, VARIABLE, container, in_process
 from tests.support.cluster import PATIENCE_S, objstore, until
 from tests.support.importing import KEY, LIFECYCLE, VERSIONING, history, lock_of, ok, put_parts, put_setting
@@ -33,6 +33,7 @@ NO_VERSIONING = {
     "Action": "s3:GetBucketVersioning",
     "Resource": "arn:aws:s3:::many",
 }
+TAGGING = b"<Tagging><TagSet><Tag><Key>client</Key><Value>1</Value></Tag></TagSet></Tagging>"
 FOREVER = "<Retention><Mode>COMPLIANCE</Mode><RetainUntilDate>9999-12-31T23:59:59Z</RetainUntilDate></Retention>"
 
 
@@ -49,6 +50,24 @@ def kill_at(container, volume, step, points=()):
 
 def status(container, volume):
     return objstore("status", "--cluster", volume.drives[0], environ=container.environ)[1]
+
+
+def check(container, volume, *flags):
+    return objstore("check", "--cluster", volume.drives[0], *flags, environ=container.environ)[:2]
+
+
+def put_versions(client, target, sizes):
+    return [ok(client.put(target, content(size))).headers["x-amz-version-id"] for size in sizes]
+
+
+def by_id(client, target, ids):
+    return [client.get(f"{target}?versionId={each}").status for each in ids]
+
+
+def flip_bodies(volume):
+    """Damages or repairs the end of each body of WORN_BYTES. Smaller ones have no file of their own."""
+    for path in volume.folder.glob("d*/versions/*/*/part.1"):
+        flip(path, -100 - int(path.parts[-5][1:] or 0))
 
 
 def leave_free(drive, size_bytes):
@@ -135,6 +154,52 @@ def test_a_key_whose_newest_version_is_left_out_does_not_show_an_older_one(conta
     with serving(container, volume, "continue" if mode == "partial" else "") as root:
         assert root.get("/versions/a").status == 200 and minios_files(volume) == ["versions/a/xl.meta"]
     assert not (volume.drives[0] / OWN_FOLDER / "retry").exists()
+
+
+@pytest.mark.parametrize(("mode", "pattern"), [("move", ONE), ("move", FOUR), ("partial", ONE)])
+def test_a_damaged_older_version_gets_503_until_its_loss_is_accepted(container, tmp_path, mode, pattern):
+    volume, again = Volume(tmp_path / "minio", pattern), "continue" if mode == "partial" else ""
+    sizes = {"oldest": (WORN_BYTES, 1, 2), "middle": (1, WORN_BYTES, 2), "deleted": (1, WORN_BYTES)}
+    sizes["both"] = (WORN_BYTES, 1, WORN_BYTES + 1)
+    with volume.served() as minio:
+        ok(minio.put("/versions"))
+        put_setting(minio, "/versions?versioning", VERSIONING.format("Enabled"))
+        ids = {key: put_versions(minio, f"/versions/{key}", each) for key, each in sizes.items()}
+        marker = ok(minio.delete("/versions/deleted")).headers["x-amz-version-id"]
+        order = minio.get("/versions?versions").texts("Version/VersionId")
+    flip_bodies(volume)
+    age(volume)
+    expected = {key: [503 if size >= WORN_BYTES else 200 for size in each] for key, each in sizes.items()}
+
+    def assert_served(root):
+        assert {key: by_id(root, f"/versions/{key}", each) for key, each in ids.items()} == expected
+        assert root.get("/versions?versions").texts("Version/VersionId") == order
+        assert root.get("/versions/oldest").body == root.get("/versions/middle").body == content(2)
+        assert root.get("/versions/deleted").status == 404
+        assert root.get("/versions").texts("Contents/Key") == ["both", "middle", "oldest"]
+        assert sum("versions can only be appended" in each for each in listed(volume)) == 4
+
+    with serving(container, volume, mode) as root:
+        assert_served(root)
+        ok(root.put(f"/versions/both?versionId={ids['both'][1]}&tagging", TAGGING))
+    flip_bodies(volume)
+    expected["both"][2] = 200
+    with serving(container, volume, again) as root:
+        assert_served(root)
+        assert root.get(f"/versions/both?versionId={ids['both'][1]}&tagging").texts("TagSet/Tag/Key") == ["client"]
+        assert not (volume.drives[0] / OWN_FOLDER / "retry").exists()
+    with serving(container, volume) as root:
+        assert "trying the keys again" not in container.output
+        assert_served(root)
+        until(lambda: "DATA AT RISK" in status(container, volume).upper().replace("_", " "), "the status")
+        assert check(container, volume)[0] == 1
+        ok(root.delete(f"/versions/middle?versionId={ids['middle'][2]}"))
+        ok(root.delete(f"/versions/deleted?versionId={marker}"))
+        assert root.get("/versions/middle").status == root.get("/versions/deleted").status == 503
+        assert check(container, volume, "--accept-loss", "--yes")[0] == 0
+        assert root.get("/versions/middle").body == content(1)
+        assert by_id(root, "/versions/oldest", ids["oldest"]) == [404, 200, 200]
+    assert {each.split("/")[1] for each in minios_files(volume) if each.endswith("part.1")} == set(sizes)
 
 
 def test_a_move_that_runs_out_of_space_serves_what_it_has_and_goes_on_later(container, tmp_path):

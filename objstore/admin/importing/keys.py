@@ -26,9 +26,20 @@ class KeyImport:
 
     is_waiting: A version refers to an object that the destination does not have yet.
     has_given_up: All attempts have ended with a transient failure.
+    new_plan: Reads both stores again, if the plan is not simply that of the pair's listings.
     """
 
-    def __init__(self, pair: BucketPair, journal: ImportJournal, key: str, *, rechecks: bool, is_dry: bool) -> None:
+    def __init__(
+        self,
+        pair: BucketPair,
+        journal: ImportJournal,
+        key: str,
+        *,
+        rechecks: bool,
+        is_dry: bool,
+        new_plan: Callable[[], KeyPlan] | None = None,
+    ) -> None:
+        self._new_plan = new_plan or self._listed_plan
         self._pair = pair
         self._journal = journal
         self.key = key
@@ -58,7 +69,7 @@ class KeyImport:
                 pause(_PAUSES_S[attempt])
         self.has_given_up = True
 
-    def _new_plan(self) -> KeyPlan:
+    def _listed_plan(self) -> KeyPlan:
         pair, key = self._pair, self.key
         source, destination = list(pair.source_versions(key)), list(pair.destination_versions(key))
         return plan_key(source, destination, self._journal.records(pair.name, key))

@@ -200,7 +200,7 @@ class TakeoverFiles:
         if self.result == PARTIAL:
             return (
                 f"the import was partial, so {self._files} have the only copy of the items in "
-                f"{self._first(LOSSES_FILE)}; {VARIABLE}=continue tries them again"
+                f"{self._first(LOSSES_FILE)}; {VARIABLE}=continue tries those again that can still be added"
             )
         return ""
 

@@ -24,7 +24,7 @@ from objstore.core.timestamp import TICKS_PER_SECOND
 _BY_HAND = "if you still want it, let MinIO serve its kept files, and copy it with a client"
 _CHANGED = f"a client has written or deleted it since the import; {_BY_HAND}"
 _FORGOTTEN = f"the import is older than reclaim_age, so a client may have deleted it without a trace; {_BY_HAND}"
-_NOT_NEWEST = f"newer versions of the key are here, and versions can only be appended; {_BY_HAND}"
+NOT_NEWEST = f"newer versions of the key are here, and versions can only be appended; {_BY_HAND}"
 _SUSPENDED = "the bucket's versioning is not enabled; enable it, and continue the import again"
 _NAME_TAKEN = f"a client has created a bucket of this name since the import; {_BY_HAND}"
 
@@ -101,7 +101,7 @@ class ContinuedPair(DriveBucketPair):
         for at, (version, copy, _) in enumerate(plan.versions):
             if copy is None and not self._continuation.listed.has_version(self.name, key.name, version.id):
                 left_out.add(version.id)
-            elif copy is None and (reason := refusals[version.id] or obstacle or _NOT_NEWEST * (at < last_copy)):
+            elif copy is None and (reason := refusals[version.id] or obstacle or NOT_NEWEST * (at < last_copy)):
                 self._continuation.report(ImportProblem(self.name, key.name, version.id, reason))
                 left_out.add(version.id)
         self._continuation.listed.take_versions(self.name, key.name, tried)

@@ -26,6 +26,7 @@ from objstore.admin.importing.moving.placeholders import Placeholders
 from objstore.admin.importing.moving.proof import OTHER_VERSIONS, Proof
 from objstore.admin.importing.moving.removals import Removals
 from objstore.admin.importing.passes import ImportObserver, PlannedProgress
+from objstore.admin.importing.plan import KeyPlan
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.admin.importing.stored_keys import StoredKeys
 from objstore.admin.importing.takeover_errors import TakeoverError, described
@@ -82,7 +83,7 @@ class Round:
     problems: Those of each key that was due. A key without any has been moved.
     postponed: The keys that another round may move.
     exposed: The keys that lack versions, and have no placeholders.
-    marked: The keys that have placeholders.
+    marked: The keys whose newest versions have placeholders, so that a later start can move them.
     folders: The prefixes whose keys cannot be listed.
     needed_bytes: The sizes of the keys for which there was no space.
     failure: What has ended the round early, or ''.
@@ -145,7 +146,7 @@ class MovingBucket:
         with self._surviving():
             self._cover(interrupted)
             for keys in self._source_keys():
-                for batch in self._batches(self._due(read_states(self._context.stores, self.name, keys))):
+                for batch in self._batches(self._due(self._read(keys))):
                     self._move(batch)
             self._context.stores.journal.clear_listings()
         return self.round.moved_count
@@ -168,7 +169,7 @@ class MovingBucket:
             s3.request("PUT", self.name)
         if not result.failure and len(result.exposed & result.postponed) <= _PLACEHOLDERS_MAX:
             with self._surviving():
-                self._cover_if_room(read_states(self._context.stores, self.name, sorted(result.exposed)))
+                self._cover_if_room(self._read(sorted(result.exposed)))
         is_uncovered = result.exposed or (result.failure and any(self._pair.source_versions()))
         prefixes = earlier.prefixes if is_uncovered else tuple(sorted(result.folders))
         if self._clients is not None:
@@ -208,14 +209,19 @@ class MovingBucket:
             else:
                 yield version
 
+    def _read(self, keys: Sequence[str]) -> list[KeyState]:
+        return read_states(self._context.stores, self.name, keys)
+
     def _due(self, states: Sequence[KeyState]) -> Iterator[KeyState]:
         """Yields the keys that need work and may get it."""
         states = [each for each in states if each.original.versions]
-        for state in states if self._clients is None else self._clients.untouched(states):
+        for whole in states if self._clients is None else self._clients.untouched(states):
+            state = whole if self._clients is None else whole.appendable()
             if state.would_regress:
                 self._fail(state.key, OTHER_VERSIONS)
             elif state.has_own_placeholders and (refusals := state.refusals):
                 self.round.problems[state.key] = [ImportProblem(self.name, state.key, *each) for each in refusals]
+                self.round.problems[state.key] += whole.buried_problems(self.name)
                 self.round.marked.add(state.key)
                 if self._clients is None:  # An interrupted start may have created only their rows.
                     self.placeholders.cover([state])
@@ -246,7 +252,7 @@ class MovingBucket:
         self._fail(state.key, reason, may_pass=True)
         if self._clients is not None and state.placeholders:
             self.round.marked.add(state.key)
-        elif state.unmoved:
+        elif state.needs_placeholders:
             self.round.exposed.add(state.key)
 
     # One batch
@@ -259,20 +265,25 @@ class MovingBucket:
         self.round.problems |= {key: [] for key in keys}
         self._copy(batch)
         # Both stores are read again, so that the proof owes nothing to the earlier reads.
-        states = read_states(self._context.stores, self.name, keys)
+        wholes = self._read(keys)
+        for whole in wholes:
+            self.round.problems[whole.key] += whole.buried_problems(self.name)
+        states = [whole.without(each.excluded) for whole, each in zip(wholes, batch, strict=True)]
         had_placeholders = {each.key for each in batch if each.placeholders}
         self.placeholders.cover(each for each in states if each.key in had_placeholders)
         self.round.marked |= {each.key for each in states if each.key in had_placeholders and each.unmoved}
         self._cover_if_room([each for each in states if each.key not in had_placeholders])
         self._batch = ()
-        self._release([each for each in states if not self.round.problems[each.key]])
+        self._release([each for each in wholes if not self.round.problems[each.key]])
 
     def _copy(self, batch: Sequence[KeyState]) -> None:
-        stores = self._context.stores
-        works = [
-            KeyImport(self._pair, stores.journal, each.key, rechecks=self._clients is None, is_dry=False)
-            for each in batch
-        ]
+        stores, is_served = self._context.stores, self._clients is not None
+
+        def plan_of(state: KeyState) -> KeyPlan:
+            return self._read([state.key])[0].without(state.excluded).plan
+
+        work_on = partial(KeyImport, self._pair, stores.journal, rechecks=not is_served, is_dry=False)
+        works = [work_on(each.key, new_plan=partial(plan_of, each) if is_served else None) for each in batch]
 
         def copy(state: KeyState, work: KeyImport) -> JobResult:
             with self._surviving_key(state.key):
@@ -327,18 +338,18 @@ class MovingBucket:
     # What stays in MinIO's files
 
     def _cover(self, keys: Sequence[str]) -> None:
-        self.placeholders.cover(read_states(self._context.stores, self.name, keys))
+        self.placeholders.cover(self._read(keys))
         self._batch = ()
 
     def _cover_if_room(self, states: Sequence[KeyState]) -> None:
-        """Without space for all placeholders, only the keys with older versions get them. The others need a gap."""
-        missing = [each for each in states if each.unmoved]
-        has_room = self._context.space.has_room_for_markers(sum(len(each.unmoved) for each in missing))
+        """Without space for all placeholders, only the keys with copies get them. The others need a gap."""
+        missing = [each for each in states if each.needs_placeholders]
+        has_room = self._context.space.has_room_for_markers(sum(len(each.needs_placeholders) for each in missing))
         covered = [each for each in missing if has_room or each.copies]
         self.round.exposed |= {each.key for each in missing}
         self.placeholders.cover(covered)
         self.round.exposed -= {each.key for each in covered}
-        self.round.marked |= {each.key for each in covered}
+        self.round.marked |= {each.key for each in covered if each.unmoved}
 
     def _report(self) -> None:
         """The keys that only wait in a gap get one line together."""

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from itertools import chain, groupby, takewhile
+from dataclasses import dataclass, replace
+from itertools import chain, dropwhile, groupby, takewhile
 from operator import attrgetter
 
+from objstore.admin.importing.drives.continuation import NOT_NEWEST
 from objstore.admin.importing.drives.pair import DriveStores, listed_versions
 from objstore.admin.importing.drives.quorum import UNKNOWN
 from objstore.admin.importing.drives.volume import VolumeKey
 from objstore.admin.importing.model import PLACEHOLDER_ETAG
 from objstore.admin.importing.plan import KeyPlan, plan_key
+from objstore.admin.importing.report import ImportProblem
 from objstore.copying.s3.listing import listing_of, versions_of
 from objstore.copying.version import ListedObject
 from objstore.core.imported_ids import OWN_IDS
@@ -24,12 +26,14 @@ from objstore.core.version_names import NULL
 class KeyState:
     """copies, placeholders: What the cluster lists, newest first.
     plan: Compares the original with the copies.
+    excluded: The versions and the placeholders that `plan` and `placeholders` leave out.
     """
 
     original: VolumeKey
     copies: Sequence[ListedObject]
     placeholders: Sequence[ListedObject]
     plan: KeyPlan
+    excluded: frozenset[ListedObject] = frozenset()
 
     @property
     def key(self) -> str:
@@ -57,6 +61,19 @@ class KeyState:
         return found
 
     @property
+    def buried(self) -> list[ListedObject]:
+        """The missing versions that are older than a copy, oldest first. They cannot be appended in their place."""
+        if self.plan.has_foreign:  # Any of them may have a copy that only a lost record could identify.
+            return []
+        older = dropwhile(lambda each: each.copy is None, reversed(self.plan.versions))
+        misplaced = {each.source_id for each in self.plan.surplus}
+        return [version for version, copy, _ in older if copy is None and version.id not in misplaced][::-1]
+
+    @property
+    def needs_placeholders(self) -> list[ListedObject]:
+        return [*self.buried, *self.unmoved]
+
+    @property
     def would_regress(self) -> bool:
         """Whether a copy would replace an unversioned object with an older state of it."""
         return any(each.destination_id == NULL for each in self.plan.surplus) and all(
@@ -65,12 +82,32 @@ class KeyState:
 
     @property
     def has_own_placeholders(self) -> bool:
-        """Whether its placeholders are all there, and nothing has been written after them."""
+        """Whether those of its unmoved versions are all there, and nothing has been written after them."""
         if not self.placeholders or not self.placeholders[0].is_latest:
             return False
         unmoved = self.unmoved
         stands_for_all = self.placeholders[0].id == NULL or any(each.id == UNKNOWN for each in unmoved)
-        return bool(unmoved) and (stands_for_all or len(self.placeholders) == len(unmoved))
+        return bool(unmoved) and (stands_for_all or len(self._newest_placeholders) == len(unmoved))
+
+    @property
+    def _newest_placeholders(self) -> list[ListedObject]:
+        newest_ticks = max((each.ticks for each in self.copies), default=0)
+        return [each for each in self.placeholders if each.ticks > newest_ticks]
+
+    def buried_problems(self, bucket: str) -> list[ImportProblem]:
+        return [ImportProblem(bucket, self.key, each.id, NOT_NEWEST) for each in self.buried]
+
+    def appendable(self) -> KeyState:
+        """Leaves out the buried versions and their placeholders.
+
+        Their copies would have to be followed by new copies of all later versions, which clients may have changed.
+        """
+        return self.without(frozenset({*self.buried, *self.placeholders}.difference(self._newest_placeholders)))
+
+    def without(self, excluded: frozenset[ListedObject]) -> KeyState:
+        plan = replace(self.plan, versions=[each for each in self.plan.versions if each.version not in excluded])
+        placeholders = [each for each in self.placeholders if each not in excluded]
+        return replace(self, plan=plan, placeholders=placeholders, excluded=excluded)
 
 
 def read_states(stores: DriveStores, bucket: str, keys: Sequence[str]) -> list[KeyState]:

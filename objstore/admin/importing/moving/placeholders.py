@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import batched
+from itertools import batched, chain
 
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.drives import CONTAINER_RING, RingDrive
@@ -25,6 +25,7 @@ from objstore.admin.importing.moving.redundancy import stored_path
 from objstore.admin.importing.stored_keys import StoredKeys
 from objstore.client.errors import ClientError
 from objstore.consistency.quorum import majority
+from objstore.copying.version import ListedObject
 from objstore.core.entries import HAS_ENTRIES, entry_name
 from objstore.core.import_gaps import IMPORT_GAP, ImportGap
 from objstore.core.imported_ids import HAS_IMPORTED_IDS, ID_PARAMETER, is_importable
@@ -51,8 +52,8 @@ class Placeholders:
     bucket: str
 
     def cover(self, states: Iterable[KeyState]) -> None:
-        """Gives each unmoved version of some keys a new placeholder."""
-        for some in batched((each for each in states if each.unmoved), FACTS_AT_ONCE, strict=False):
+        """Gives each unmoved or buried version of some keys a new placeholder."""
+        for some in batched((each for each in states if each.needs_placeholders), FACTS_AT_ONCE, strict=False):
             self.withdraw(some)
             self.stored.run(partial(self._add, some))
 
@@ -95,11 +96,9 @@ class Placeholders:
 
     def _rows(self, state: KeyState, listing: ListingState, policy: int, now: Timestamp) -> Iterator[ContainerUpdate]:
         """A placeholder is a tick later than its version, of which a failed write may have left a replica."""
-        ticks = max((each.ticks for each in state.copies), default=0)
-        for version in state.unmoved:
-            is_known = version.id != UNKNOWN
-            ticks = max(min(version.ticks + 1, now.ticks) if is_known else now.ticks, ticks + 1)
-            at, is_entry = Timestamp(ticks), is_known and HAS_ENTRIES in listing.sysmeta
+        has_entries = HAS_ENTRIES in listing.sysmeta  # Otherwise a placeholder takes the place of the current version.
+        for version, ticks in chain(_buried_times(state) if has_entries else (), _unmoved_times(state, now)):
+            at, is_entry = Timestamp(ticks), has_entries and version.id != UNKNOWN
             name = entry_name(state.key, at) if is_entry else state.key
             etag = joined(
                 PLACEHOLDER_ETAG, {ID_PARAMETER: version.id} if is_entry and is_importable(version.id) else {}
@@ -127,6 +126,29 @@ class Placeholders:
         replies = drives.client.request_all(list(map(drives.location, members)), "POST", target, headers)
         if sum(not isinstance(each, NodeFailure) and each.is_success for each in replies) < majority(len(members)):
             raise ClientError(f"{self.bucket}: too few drives can store which of its keys have not been moved")
+
+
+def _unmoved_times(state: KeyState, now: Timestamp) -> Iterator[tuple[ListedObject, int]]:
+    ticks = max((each.ticks for each in state.copies), default=0)
+    for version in state.unmoved:
+        ticks = max(now.ticks if version.id == UNKNOWN else min(version.ticks + 1, now.ticks), ticks + 1)
+        yield version, ticks
+
+
+def _buried_times(state: KeyState) -> Iterator[tuple[ListedObject, int]]:
+    """Each time lies between those of the version's neighbours, unless they leave no tick free. Then it is earlier."""
+    times, buried, taken = [0], set(state.buried), {each.ticks for each in state.copies}
+    for version, copy, _ in state.plan.versions:
+        times.append(max(version.ticks, times[-1]) + 1 if copy is None else copy.ticks)
+    following = max(taken, default=0)
+    for (version, copy, _), ticks in zip(reversed(state.plan.versions), reversed(times[1:]), strict=True):
+        if copy is not None:
+            following = ticks
+        elif version in buried:
+            following = min(ticks, following - 1)
+            while following in taken:
+                following -= 1
+            yield version, following
 
 
 def _clear(context: CheckContext, facts: ObjectFacts, until: str) -> bool:

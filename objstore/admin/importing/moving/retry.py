@@ -82,8 +82,9 @@ class ServedBucket:
         deleted = context.stored.deleted_keys(account, self.state.bucket, [each.key for each in states])
         found = []
         for state in states:
-            if _is_changed(state, has_deletion=state.key in deleted):
-                self.changed.update([state.key] * bool(state.plan.missing))
+            if _must_stay(state, has_deletion=state.key in deleted):
+                if state.plan.versions[-1].copy is None:
+                    self.changed.add(state.key)
             elif state.placeholders or (gap.covers(state.key) and not state.copies):
                 found.append(state)
             elif not state.plan.missing and context.removals is not None:  # Only its proof or its lock is missing.
@@ -91,13 +92,16 @@ class ServedBucket:
         return found
 
 
-def _is_changed(state: KeyState, *, has_deletion: bool) -> bool:
-    """The import's own failed writes can leave tombstones, so those count only where no placeholder decides."""
+def _must_stay(state: KeyState, *, has_deletion: bool) -> bool:
+    """Returns whether a client has changed the key, or it has placeholders only below its newest copy.
+
+    The import's own failed writes can leave tombstones, so those count only where no placeholder decides.
+    """
     plan = state.plan
     if plan.has_foreign or any(each.destination_id for each in plan.void):
         return True
     if state.placeholders:
-        return not state.has_own_placeholders or (has_deletion and len(plan.missing) > len(state.unmoved))
+        return not state.has_own_placeholders
     return has_deletion and bool(plan.missing)
 
 
@@ -124,23 +128,27 @@ def give_up(host: MoveHost) -> None:
 
 
 def end_partial_copy(host: MoveHost, left_out: Iterable[tuple[str, str]], cluster: RunningCluster) -> None:
-    """Records the result of a copy, and gives placeholders to the keys that would otherwise show an older version.
+    """Records the result of a copy, and gives placeholders to the missing versions of the keys that have others.
 
     left_out: The bucket and the name of each key with a problem.
     """
-    files, notes = host.files, list[RetryNote]()
+    files, notes, leftover = host.files, list[RetryNote](), Leftover.NOTHING
     with as_refusal(host):
         volume = open_volume(host)
         space, minio = MoveSpace(volume.drives, files.own, host.redundancy), StoppedMinio(files, files.minio_used_ns)
         with moving(host, cluster, DriveS3(volume), space, minio) as context:
             for bucket, named in groupby(sorted(left_out), itemgetter(0)):
                 states = read_states(context.stores, bucket, [key for _, key in named])
-                if keys := [each.key for each in states if each.copies and each.unmoved]:
-                    notes.append(RetryNote(bucket, "", is_suspended=False, keys=keys))
+                if states := [each for each in states if each.copies and each.needs_placeholders]:
+                    notes.append(RetryNote(bucket, "", is_suspended=False, keys=[each.key for each in states]))
+                if any(each.unmoved for each in states):
+                    leftover = Leftover.KEYS
+                for problem in (problem for each in states for problem in each.buried_problems(bucket)):
+                    host.display.problem(problem)
             # The result comes first, because a resumed copy would take the placeholders for a client's objects.
             if notes:
                 files.write_retry_note(json.dumps(notes))
-            files.set_retry(Leftover.KEYS if notes else Leftover.NOTHING)
+            files.set_retry(leftover)
             files.end(list(host.display.problem_lines))
             _restore_all(context, files)
 
