@@ -32,9 +32,9 @@ def items(volume):
 
 
 def other_versions(client):
-    """Returns the rows of the bucket `versions`, except those of the key that a continuation completes."""
+    """Returns the rows of the bucket `versions`, except those of the keys that a continuation completes."""
     rows = client.get("/versions?versions").xml
-    return [[each.text for each in row] for row in rows if row.findtext("Key") not in (None, "newest")]
+    return [[each.text for each in row] for row in rows if row.findtext("Key") not in (None, "newest", "pruned")]
 
 
 def test_links_are_imported_or_reported_and_so_are_the_other_omissions(container, tmp_path):
@@ -121,7 +121,9 @@ def test_a_continuation_adds_only_listed_items_where_no_client_has_been(containe
         assert "plain/untouched: the import is older than reclaim_age" in container.output
         # Its placeholder proves that no client has deleted this key.
         assert root.get("/versions/newest").body == content(200_000)
-        assert items(volume) == [each for each in first if each != "versions/newest"]
+        assert root.get("/versions?versions&prefix=pruned").texts("Version/Size") == ["200000"]
+        assert root.get("/versions/pruned").body == content(200_000)
+        assert items(volume) == [each for each in first if each not in ("versions/newest", "versions/pruned")]
     os.utime(ended, (ended_s,) * 2)
 
     with container.running("server", volume.source, **ROOT, **{VARIABLE: "continue"}):
@@ -135,7 +137,7 @@ def test_a_continuation_adds_only_listed_items_where_no_client_has_been(containe
         assert root.head("/dropped").status == 404
         readers = [name for name in ("ann", "bob", "roots-key") if store.reads(name, "/plain/untouched")]
         assert readers == ["ann", "roots-key"]
-        assert "9 item(s) are still not imported" in container.output and "; complete" not in container.output
+        assert "8 item(s) are still not imported" in container.output and "; complete" not in container.output
     left = ["dropped", "plain/deleted", "plain/replaced", "plain/still-damaged", "taken"]
-    assert items(volume) == [*left, "versions/marked", *["versions/oldest"] * 2, "versions/pruned"]
+    assert items(volume) == [*left, "versions/marked", *["versions/oldest"] * 2]
     assert ended.stat().st_mtime == pytest.approx(ended_s) and not list(ended.parent.glob("continued.db*"))

@@ -202,6 +202,32 @@ def test_a_damaged_older_version_gets_503_until_its_loss_is_accepted(container, 
     assert {each.split("/")[1] for each in minios_files(volume) if each.endswith("part.1")} == set(sizes)
 
 
+def test_a_retry_moves_the_current_version_and_not_an_older_one_that_a_client_has_deleted(container, tmp_path):
+    volume = Volume(tmp_path / "minio")
+    sizes, pruned = {"only": (1, WORN_BYTES), "first": (1, 2, WORN_BYTES), "second": (1, 2, WORN_BYTES)}, {"second": 1}
+    with volume.served() as minio:
+        ok(minio.put("/versions", headers=LOCK))
+        ids = {key: put_versions(minio, f"/versions/{key}", each) for key, each in sizes.items()}
+        put_setting(minio, "/versions/only?retention", FOREVER)
+        deleted = {key: each[pruned.get(key, 0)] for key, each in ids.items()}
+        served = [row for row in history(minio, "versions", has_ids=True) if row["id"] not in deleted.values()]
+    flip_bodies(volume)
+    age(volume)
+    with serving(container, volume, "move") as root:
+        for key, version in deleted.items():
+            ok(root.delete(f"/versions/{key}?versionId={version}"))
+    kill_at(container, volume, "before the first copy")
+    with serving(container, volume) as root:  # The files are still damaged.
+        assert root.get("/versions?versions").texts("Version/VersionId") == [row["id"] for row in served]
+        assert [root.get(f"/versions/{key}").status for key in sizes] == [503] * 3
+    flip_bodies(volume)
+    with serving(container, volume) as root:
+        assert history(root, "versions", has_ids=True) == served
+        assert lock_of(root, "/versions/only")[0] == "COMPLIANCE"
+        assert check(container, volume)[0] == 0
+    assert not minios_files(volume) and (volume.drives[0] / OWN_FOLDER / "imported").read_text() == "complete\n"
+
+
 def test_a_move_that_runs_out_of_space_serves_what_it_has_and_goes_on_later(container, tmp_path):
     original, volume = Volume(tmp_path / "minio"), Volume(tmp_path / "volume")
     drive, names = volume.drives[0], [f"/many/{number:04}" for number in range(100)]

@@ -210,7 +210,8 @@ class MovingBucket:
                 yield version
 
     def _read(self, keys: Sequence[str]) -> list[KeyState]:
-        return read_states(self._context.stores, self.name, keys)
+        states = read_states(self._context.stores, self.name, keys)
+        return states if self._clients is None else [each.without_pruned() for each in states]
 
     def _due(self, states: Sequence[KeyState]) -> Iterator[KeyState]:
         """Yields the keys that need work and may get it."""
@@ -333,6 +334,7 @@ class MovingBucket:
             if self._clients is None:
                 self._proof.complete_adopted(state)
             if not keeps_files:
+                self._proof.check_deletions(state)
                 self._proof.check_contents(state)
 
     # What stays in MinIO's files

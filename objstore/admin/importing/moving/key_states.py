@@ -27,6 +27,7 @@ class KeyState:
     """copies, placeholders: What the cluster lists, newest first.
     plan: Compares the original with the copies.
     excluded: The versions and the placeholders that `plan` and `placeholders` leave out.
+    has_pruned: `plan` also leaves out older versions whose copies have been deleted.
     """
 
     original: VolumeKey
@@ -34,6 +35,7 @@ class KeyState:
     placeholders: Sequence[ListedObject]
     plan: KeyPlan
     excluded: frozenset[ListedObject] = frozenset()
+    has_pruned: bool = False
 
     @property
     def key(self) -> str:
@@ -96,6 +98,18 @@ class KeyState:
 
     def buried_problems(self, bucket: str) -> list[ImportProblem]:
         return [ImportProblem(bucket, self.key, each.id, NOT_NEWEST) for each in self.buried]
+
+    def without_pruned(self) -> KeyState:
+        """Leaves out the older versions that were moved, and have been deleted since the store serves clients.
+
+        Their records are the proof. They leave the plan too, so that they are kept as long as MinIO's files are.
+        """
+        plan = self.plan
+        recorded = {each.source_id for each in plan.void if each.destination_id}
+        pruned = {each.id for each in plan.missing if each.id in recorded and not each.is_latest}
+        versions = [each for each in plan.versions if each.version.id not in pruned]
+        void = [each for each in plan.void if each.source_id not in pruned]
+        return replace(self, plan=replace(plan, versions=versions, void=void), has_pruned=bool(pruned))
 
     def appendable(self) -> KeyState:
         """Leaves out the buried versions and their placeholders.

@@ -15,6 +15,7 @@ from objstore.admin.importing.stored_keys import StoredKeys
 from objstore.copying.errors import NotCopyable
 
 OTHER_VERSIONS = "its copy has other versions than MinIO's files, which are therefore kept"
+_VANISHED = "an older version is gone since its move, and no deletion is on record, so its files are kept"
 _PAUSES_S = (0.2, 1.0, 3.0, 10.0, 30.0)
 """The pauses in which the last replicas of a batch can arrive, or be repaired."""
 
@@ -39,6 +40,12 @@ class Proof:
         plan, has_refusal = state.plan, any(each.refusal for each, _ in state.original.versions)
         if plan.missing or plan.surplus or plan.has_foreign or state.placeholders or has_refusal:
             raise NotCopyable(OTHER_VERSIONS)
+
+    def check_deletions(self, state: KeyState) -> None:
+        """Raises NotCopyable if a copy may have been lost instead of deleted. MinIO's files then have the only one."""
+        account = self.stores.destination.account.name
+        if state.has_pruned and not self.stored.deleted_keys(account, self.pair.name, [state.key]):
+            raise NotCopyable(_VANISHED)
 
     def check_contents(self, state: KeyState) -> None:
         """Raises NotCopyable if a client would read anything else than MinIO's files have."""

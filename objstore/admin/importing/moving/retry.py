@@ -188,7 +188,7 @@ def _restore(context: MoveContext, note: RetryNote) -> None:
     if placeholders.gap() is None:
         return
     placeholders.set_gap(ImportGap())  # It would refuse the listings.
-    placeholders.cover(read_states(context.stores, note.bucket, note.keys))
+    placeholders.cover(each.without_pruned() for each in read_states(context.stores, note.bucket, note.keys))
     if note.is_suspended and versioning_of(s3, note.bucket) != _SUSPENDED:
         set_versioning(s3, note.bucket, _SUSPENDED)
     placeholders.set_gap(ImportGap.parse(note.gap))
