@@ -2,10 +2,11 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import pytest
 
@@ -14,7 +15,15 @@ from objstore.runtime.disk.minio_drives import OWN_FOLDER
 from objstore.runtime.disk.whole_sync import sync_file_systems
 from objstore.runtime.process import lock
 from tests.clients.test_minio_continuation import items, link, listed
-from tests.clients.test_minio_move import WORN_BYTES, JournalledMount, age, interrupted, minios_files, with_fault
+from tests.clients.test_minio_move import (
+    WORN_BYTES,
+    JournalledMount,
+    age,
+    interrupted,
+    minios_files,
+    run_to_refusal,
+    with_fault,
+)
 from tests.clients.test_minio_takeover import ROOT, VARIABLE, container, in_process
 from tests.support.cluster import PATIENCE_S, objstore, until
 from tests.support.importing import KEY, LIFECYCLE, VERSIONING, history, lock_of, ok, put_parts, put_setting
@@ -106,6 +115,9 @@ def test_failing_keys_get_503_until_a_start_moves_those_that_no_client_has_chang
             assert [each.status for each in responses] == [503] * 3, target
         assert [root.get(f"/versions/a?versionId={each}").status for each in ids["/versions/a"]] == [200, 503, 503]
         assert "have not been moved out of MinIO's files" in status(container, volume)
+        report, plan = (check(container, volume, *flags)[1] for flags in ((), ("--accept-loss", "--dry-run")))
+        assert "Still in MinIO's files: 14." in report and "--accept-loss" not in report
+        assert "Still in MinIO's files:\n" in plan and "Lost for good" not in report + plan
         for target in ("/plain/replaced", "/versions/followed"):
             ok(root.put(target, b"from a client"))
         for target in (
@@ -125,6 +137,8 @@ def test_failing_keys_get_503_until_a_start_moves_those_that_no_client_has_chang
         moved = [row for row in served["plain"] if row["key"] not in ("deleted", "replaced")]
         assert history(root, "plain", has_ids=True)[:3] == moved
         assert history(root, "suspended", has_ids=True) == served["suspended"]
+        results = dict(re.findall(r"^(plain|versions|suspended): (.*)", container.output, re.MULTILINE))
+        assert [name for name, result in results.items() if "complete" in result] == ["suspended"] and len(results) == 3
         assert root.get("/suspended?versioning").texts("Status") == ["Suspended"]
         assert [root.get(f"/versions/a?versionId={each}").body for each in ids["/versions/a"]] == [b"old", BUG, b"new"]
         assert root.get("/plain/replaced").body == root.get("/versions/followed").body == b"from a client"
@@ -187,7 +201,7 @@ def test_a_damaged_older_version_gets_503_until_its_loss_is_accepted(container, 
     with serving(container, volume, again) as root:
         assert_served(root)
         assert root.get(f"/versions/both?versionId={ids['both'][1]}&tagging").texts("TagSet/Tag/Key") == ["client"]
-        assert not (volume.drives[0] / OWN_FOLDER / "retry").exists()
+        assert not (volume.drives[0] / OWN_FOLDER / "retry").exists() and "; complete" not in container.output
     with serving(container, volume) as root:
         assert "trying the keys again" not in container.output
         assert_served(root)
@@ -265,6 +279,30 @@ def test_a_move_that_runs_out_of_space_serves_what_it_has_and_goes_on_later(cont
             assert root.get(names[-1]).body == content(300_000) and root.get("/others/large").body == content(20 * MIB)
             assert root.get("/many/never").status == 404 and "have not been moved" not in status(container, volume)
         assert not minios_files(volume) and (drive / OWN_FOLDER / "imported").read_text() == "complete\n"
+
+
+def test_a_move_on_a_drive_without_any_space_says_so_and_continues_with_a_little(container, tmp_path):
+    original, volume = Volume(tmp_path / "minio"), Volume(tmp_path / "volume")
+    drive = volume.drives[0]
+    with original.served() as minio:
+        ok(minio.put("/plain"))
+        ok(minio.put("/plain/a", content(MIB)))
+    with Mount(tmp_path, drive, "ext4", 300 * MIB):
+        shutil.copytree(original.drives[0], drive, dirs_exist_ok=True)
+        age(volume)
+        kill_at(container, volume, "before the first copy")
+        (drive / OWN_FOLDER / "spare").unlink()
+        with open(drive / ".filler", "wb", buffering=0) as filler:
+            for size_bytes in (MIB, 1024):  # Root can also use the blocks that the file system reserves.
+                with suppress(OSError):
+                    while True:
+                        filler.write(bytes(size_bytes))
+                sync_file_systems([drive])
+            code, error = run_to_refusal(container, volume, "")
+            assert code == 1 and f"{drive}: the drive is full; freeing a little space" in error, error
+            filler.truncate(filler.tell() - 16 * MIB)
+        with serving(container, volume) as root:
+            assert root.get("/plain/a").body == content(MIB)
 
 
 def test_a_bucket_or_a_folder_that_cannot_be_read_gets_503_until_it_can(container, tmp_path):

@@ -12,8 +12,6 @@ from objstore.core.timestamp import Timestamp
 
 REHEARSED = "rehearsed"
 """The id of a version that a dry run would have written."""
-PLACEHOLDER_ETAG = "592efd78df89afdc0b315a4a5b088173"
-"""The ETag in the row of a version that a takeover has left in MinIO's files."""
 
 
 @dataclass(frozen=True, slots=True)

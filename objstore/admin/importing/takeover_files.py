@@ -104,6 +104,15 @@ class TakeoverFiles:
         for folder in self.own:
             Fs().replace_file(str(folder / MOVE_FILE), f"{cluster} {cluster}\n".encode())
 
+    def full_drives(self) -> list[Path]:
+        """Returns those that lack even the space with which a move can end."""
+        found = []
+        for drive in self.named:
+            with suppress(OSError):
+                if Fs().free_space(str(drive))[0] < _SPARE_BYTES:
+                    found.append(drive)
+        return found
+
     def take_spare(self) -> None:
         for folder in self.own:
             with suppress(OSError):  # Random bytes take their space on a file system that compresses.

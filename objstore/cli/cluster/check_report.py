@@ -8,6 +8,7 @@ from typing import Any
 
 from objstore.admin.check.findings import CheckVerdict, FindingKind, FindingSeverity
 from objstore.admin.check.run import STEPS, CheckProgress
+from objstore.admin.check.unmoved import UNMOVED
 from objstore.core.account_names import short_account
 from objstore.core.sizes import describe_size
 
@@ -20,6 +21,9 @@ _HEADINGS = {
     FindingSeverity.UNUSED: "Unused:",
 }
 _NOT_ACCEPTED: dict[str, str] = {FindingKind.UNREACHABLE: "must wait until all drives are in sync; see objstore status"}
+_MOVE_FIRST = (
+    "A later start can move them, unless .objstore-drive/not-imported says otherwise; see doc/operations/import.md."
+)
 
 Json = Mapping[str, Any]
 
@@ -36,30 +40,38 @@ def progress_line(progress: CheckProgress) -> str:
 
 def report_lines(summary: Json, findings: Iterable[Json], *, is_verbose: bool) -> Iterator[str]:
     """The verdict comes last, because the findings may be many."""
+    unmoved_count = 0
+
+    def counted() -> Iterator[Json]:
+        nonlocal unmoved_count
+        for finding in findings:
+            unmoved_count += _is_unmoved(finding)
+            yield finding
+
     yield from _checked_lines(summary)
     yield from _space_lines(summary)
-    yield from _finding_lines(summary, findings, is_verbose)
+    yield from _finding_lines(summary, counted(), is_verbose)
     if summary["silent"]:
         yield from ("", "Not checked:")
         yield from (f"  {each['drive']}: {each['reason']}" for each in summary["silent"])
-    yield from ("", _verdict_line(summary))
+    yield from ("", _verdict_line(summary, unmoved_count))
 
 
 def plan_lines(summary: Json, findings: Iterable[Json]) -> Iterator[str]:
     """Lists what `--accept-loss` would give up, and the damage that it would leave."""
-    left = Counter[str]()
-    if summary["acceptable"]:
-        yield "Lost for good:"
+    left, unmoved, has_heading = Counter[str](), list[str](), False
     for finding in findings:
-        if finding["consequence"]:
-            first, *settings = finding["consequence"].split("\n")
-            yield from (
-                f"  {_finding_line(finding)}",
-                f"    Afterwards: {first}",
-                *(f"      {each}" for each in settings),
-            )
+        if _is_unmoved(finding):
+            unmoved += _loss_lines(finding)
+        elif finding["consequence"]:
+            if not has_heading:
+                has_heading = True
+                yield "Lost for good:"
+            yield from _loss_lines(finding)
         elif finding["severity"] == FindingSeverity.DAMAGED and not finding["is_repaired"]:
             left[_NOT_ACCEPTED.get(finding["kind"], "--repair or another run of this command deals with")] += 1
+    if unmoved:
+        yield from ("Still in MinIO's files:", *unmoved, f"{_MOVE_FIRST} No start moves what you give up.")
     if summary["acceptable"]:
         yield ""
         count = _counted(summary["acceptable"], "loss", "losses")
@@ -68,6 +80,15 @@ def plan_lines(summary: Json, findings: Iterable[Json]) -> Iterator[str]:
     else:
         yield "No loss can be accepted yet." if left else "Nothing is known to be lost for good."
     yield from (f"Not in the plan: {_counted(count, 'finding')} that {why}." for why, count in sorted(left.items()))
+
+
+def _is_unmoved(finding: Json) -> bool:
+    return bool(finding["consequence"]) and finding["detail"] == UNMOVED
+
+
+def _loss_lines(finding: Json) -> list[str]:
+    first, *settings = finding["consequence"].split("\n")
+    return [f"  {_finding_line(finding)}", f"    Afterwards: {first}", *(f"      {each}" for each in settings)]
 
 
 def _checked_lines(summary: Json) -> Iterator[str]:
@@ -126,7 +147,7 @@ def _finding_line(finding: Json) -> str:
     return text + (f" ({done})" if finding["is_repaired"] else "")
 
 
-def _verdict_line(summary: Json) -> str:
+def _verdict_line(summary: Json, unmoved_count: int) -> str:
     left, repaired = Counter[str](), sum(each["repaired"] for each in summary["problems"])
     for each in summary["problems"]:
         left[each["severity"]] += each["count"] - each["repaired"]
@@ -142,8 +163,10 @@ def _verdict_line(summary: Json) -> str:
         text += f" Repaired: {repaired:,}."
     if not summary["repair"] and summary["repairable"]:
         text += f" --repair can fix {summary['repairable']:,} of the findings."
-    if summary["acceptable"]:
-        text += f" Lost for good: {summary['acceptable']:,}; --accept-loss shows what giving that up means."
+    if lost_count := summary["acceptable"] - unmoved_count:
+        text += f" Lost for good: {lost_count:,}; --accept-loss shows what giving that up means."
+    if unmoved_count:
+        text += f" Still in MinIO's files: {unmoved_count:,}. {_MOVE_FIRST}"
     return f"{verdict.name}: {text}"
 
 

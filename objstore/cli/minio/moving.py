@@ -11,6 +11,7 @@ from objstore.cli.terminal import CommandError
 from objstore.runtime.disk.minio_drives import OWN_FOLDER, SYSTEM_FOLDER
 
 _UNCHANGED = "nothing has been removed, and MinIO can still start on the drives"
+_FULL = "the drive is full; freeing a little space on it, such as 16 MiB, lets the move continue"
 _RESUMES = f"the next start continues the move; {OWN_FOLDER} has the only copy of what has been moved"
 
 
@@ -20,7 +21,8 @@ def move_all(run: TakeoverRun) -> None:
         with as_command_error():
             move(run)
     except CommandError as error:
-        raise CommandError(*error.lines, _RESUMES if run.files.is_moved else _UNCHANGED, code=error.code) from None
+        lines = [*_explained(run, error), _RESUMES] if run.files.is_moved else [*error.lines, _UNCHANGED]
+        raise CommandError(*lines, code=error.code) from None
 
 
 def retry_all(run: TakeoverRun) -> None:
@@ -36,7 +38,13 @@ def retry_all(run: TakeoverRun) -> None:
                     f"{SYSTEM_FOLDER} is gone; restore it, or set {VARIABLE}={MOVE_PARTIAL} to give these keys up"
                 )
     except CommandError as error:
+        lines = _explained(run, error)
         if run.files.retry_notes():
-            raise CommandError(*error.lines, "the next start continues from here", code=error.code) from None
-        reason = "; ".join(error.lines)
+            raise CommandError(*lines, "the next start continues from here", code=error.code) from None
+        reason = "; ".join(lines)
         run.terminal.report_problem(f"warning: the keys that were left in MinIO's files cannot be tried now: {reason}")
+
+
+def _explained(run: TakeoverRun, error: CommandError) -> list[str]:
+    """A full drive shows as a failure of whatever writes next, and SQLite may call it an I/O error."""
+    return [*error.lines, *(f"{drive}: {_FULL}" for drive in run.files.full_drives())]

@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
+from objstore.admin.check.unmoved import PLACEHOLDER_ETAG
 from objstore.admin.importing.drives.listed_items import ListedItems
 from objstore.admin.importing.drives.pair import DriveBucketPair, DriveStores, listed_versions
 from objstore.admin.importing.drives.volume import VolumeKey
-from objstore.admin.importing.model import PLACEHOLDER_ETAG, ImportRecord
+from objstore.admin.importing.model import ImportRecord
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportProblem
 from objstore.admin.importing.s3.bucket import S3BucketFacts, versioning_of

@@ -56,6 +56,10 @@ class ListedItems:
     def has_keys_in(self, bucket: str) -> bool:
         return bucket in self._buckets_with_keys
 
+    def has_lines_about(self, bucket: str) -> bool:
+        """Returns whether any line about the bucket or its keys has not been taken."""
+        return any(line.startswith((f"{bucket}/", f"{bucket}: ")) for line in self.lines)
+
     def has_key(self, bucket: str, key: str) -> bool:
         item = self._escape(f"{bucket}/{key}")
         return item in self._items or bool(self._lines_of_folders(item))

@@ -101,7 +101,7 @@ class Round:
 
 
 class MovingBucket:
-    """The steps are prepare() or reopen(), any number of move_keys(), finish() after prepare(), and close().
+    """The steps are prepare() or reopen(), any number of move_keys(), finish() after prepare(), close() and report().
 
     clients: None if the bucket has never been served.
     """
@@ -159,7 +159,7 @@ class MovingBucket:
                 self._lacks_settings = False
 
     def close(self, earlier: ImportGap) -> Leftover:
-        """Covers every key that is missing, and reports the problems.
+        """Covers every key that is missing.
 
         earlier: The gap in which keys may have no placeholder, unless a round has visited them all.
         Raises ClientError, OSError or sqlite3.Error.
@@ -178,10 +178,31 @@ class MovingBucket:
             self.placeholders.cover(each for each in states_in_both(self._context.stores, self.name) if each.copies)
         gap = ImportGap(prefixes, self._lacks_settings)
         self.placeholders.set_gap(gap)
-        self._report()
         if gap.text:
             return Leftover.GAP
         return Leftover.KEYS if result.failure or result.postponed or result.marked else Leftover.NOTHING
+
+    def report(self, others: Sequence[ImportProblem] = (), *, lacks_more: bool = False) -> None:
+        """Shows the problems and the result. The keys that only wait in a gap get one line together.
+
+        others: The problems of keys that were not tried.
+        lacks_more: Whether an earlier start has reported items that are still missing.
+        """
+        result = self.round
+        waiting = result.exposed & result.postponed
+        problems = [ImportProblem(self.name, "", "", reason) for reason in dict.fromkeys(self._reasons)]
+        problems += [each for key, own in result.problems.items() if key not in waiting for each in own]
+        if result.failure:
+            problems.append(ImportProblem(self.name, ALL_KEYS, "", f"its move has stopped: {result.failure}"))
+        elif waiting:
+            first = result.problems[min(waiting)][-1]
+            reason = f"{len(waiting)} key(s) have not been moved, such as {first.key}: {first.reason}"
+            problems.append(ImportProblem(self.name, ALL_KEYS, "", reason))
+        problems += others
+        for problem in problems:
+            self._context.observer.problem(problem)
+        self.counts.problems = len(problems)
+        self._context.observer.bucket_done(self.name, self.counts, is_finished=not (problems or lacks_more))
 
     # One round
 
@@ -352,23 +373,6 @@ class MovingBucket:
         self.placeholders.cover(covered)
         self.round.exposed -= {each.key for each in covered}
         self.round.marked |= {each.key for each in covered if each.unmoved}
-
-    def _report(self) -> None:
-        """The keys that only wait in a gap get one line together."""
-        result = self.round
-        waiting = result.exposed & result.postponed
-        problems = [ImportProblem(self.name, "", "", reason) for reason in dict.fromkeys(self._reasons)]
-        problems += [each for key, own in result.problems.items() if key not in waiting for each in own]
-        if result.failure:
-            problems.append(ImportProblem(self.name, ALL_KEYS, "", f"its move has stopped: {result.failure}"))
-        elif waiting:
-            first = result.problems[min(waiting)][-1]
-            reason = f"{len(waiting)} key(s) have not been moved, such as {first.key}: {first.reason}"
-            problems.append(ImportProblem(self.name, ALL_KEYS, "", reason))
-        for problem in problems:
-            self._context.observer.problem(problem)
-        self.counts.problems = len(problems)
-        self._context.observer.bucket_done(self.name, self.counts, is_finished=not problems)
 
     def _fail(self, key: str, reason: str, *, may_pass: bool = False) -> None:
         self.round.problems[key] = [ImportProblem(self.name, key, "", reason)]

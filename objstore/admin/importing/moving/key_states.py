@@ -8,11 +8,11 @@ from dataclasses import dataclass, replace
 from itertools import chain, dropwhile, groupby, takewhile
 from operator import attrgetter
 
+from objstore.admin.check.unmoved import PLACEHOLDER_ETAG
 from objstore.admin.importing.drives.continuation import NOT_NEWEST
 from objstore.admin.importing.drives.pair import DriveStores, listed_versions
 from objstore.admin.importing.drives.quorum import UNKNOWN
 from objstore.admin.importing.drives.volume import VolumeKey
-from objstore.admin.importing.model import PLACEHOLDER_ETAG
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportProblem
 from objstore.copying.s3.listing import listing_of, versions_of

@@ -18,8 +18,8 @@ from objstore.admin.check.facts import FACTS_AT_ONCE, ObjectFacts, facts_about
 from objstore.admin.check.listings import ListingState, ReplicaRows
 from objstore.admin.check.markers import DriveMarkers, create_markers, end_markers, marker_of_data
 from objstore.admin.check.repairs import row_for
+from objstore.admin.check.unmoved import PLACEHOLDER_ETAG
 from objstore.admin.importing.drives.quorum import UNKNOWN
-from objstore.admin.importing.model import PLACEHOLDER_ETAG
 from objstore.admin.importing.moving.key_states import KeyState
 from objstore.admin.importing.moving.redundancy import stored_path
 from objstore.admin.importing.stored_keys import StoredKeys

@@ -189,7 +189,10 @@ def _close(host: MoveHost, context: MoveContext, buckets: Sequence[MovingBucket]
     host.files.release_spare()
     for bucket in buckets:
         bucket.finish()
-    leftover = max((bucket.close(ImportGap(("",))) for bucket in buckets), default=Leftover.NOTHING)
+    leftover = Leftover.NOTHING
+    for bucket in buckets:
+        leftover = max(leftover, bucket.close(ImportGap(("",))))
+        bucket.report()
     end(host, context, list(host.display.problem_lines), leftover)
 
 

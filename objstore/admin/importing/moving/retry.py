@@ -227,7 +227,8 @@ def _retry_bucket(
     files.remove_retry_notes()
     listed.take_gap(name, has_settings=gap.lacks_settings)
     listed.take_keys(name, bucket.round.problems)
-    for key in sorted(clients.changed):
-        if listed.take_keys(name, [key]):
-            context.observer.problem(ImportProblem(name, key, "", _CHANGED))
+    changed = [
+        ImportProblem(name, key, "", _CHANGED) for key in sorted(clients.changed) if listed.take_keys(name, [key])
+    ]
+    bucket.report(changed, lacks_more=listed.has_lines_about(name))
     return leftover
