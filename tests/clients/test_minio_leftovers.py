@@ -206,7 +206,10 @@ def test_a_damaged_older_version_gets_503_until_its_loss_is_accepted(container, 
         assert "trying the keys again" not in container.output
         assert_served(root)
         until(lambda: "DATA AT RISK" in status(container, volume).upper().replace("_", " "), "the status")
-        assert check(container, volume)[0] == 1
+        ok(root.delete(f"/versions/both?versionId={ids['both'][0]}"))
+        assert by_id(root, "/versions/both", ids["both"]) == [404, 200, 200]
+        code, report = check(container, volume)
+        assert code == 1 and "Still in MinIO's files: 3." in report
         ok(root.delete(f"/versions/middle?versionId={ids['middle'][2]}"))
         ok(root.delete(f"/versions/deleted?versionId={marker}"))
         assert root.get("/versions/middle").status == root.get("/versions/deleted").status == 503
