@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from urllib.parse import unquote
 
 from objstore.client.account import Account, ListingEntry
@@ -15,6 +15,7 @@ from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.location import S3_SCHEME, RemoteLocation
 from objstore.client.transfer.object_info import info_of_headers, keeps_versions
 from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob
+from objstore.core.uploads import swift_upload_container
 from objstore.http.status import HTTPStatus
 
 
@@ -53,11 +54,11 @@ class Remover:
         """
         waiting: list[str] = []
         most = max(1, self._account.bulk_lines)
+        has_swifts_parts = cache(partial(self._has_swifts_parts, container))
         for row in rows:
             place = RemoteLocation(container, row.name)
-            # Unlike Swift, objstore frees the parts of an upload itself, which needs no permission to read the object.
-            frees_parts = row.is_multipart and "removal_check" in self._account.info
-            if row.is_manifest and self._with_segments and not frees_parts:
+            # objstore frees the parts of its own uploads, which needs no permission to read the object.
+            if row.is_manifest and self._with_segments and (not row.is_multipart or has_swifts_parts()):
                 yield _job([place.path], partial(self._large, place.path))
                 continue
             waiting.append(place.path)
@@ -66,6 +67,15 @@ class Remover:
                 waiting = []
         if waiting:
             yield self._many(waiting)
+
+    def _has_swifts_parts(self, container: str) -> bool:
+        """Returns whether the user can see the container in which Swift's own S3 API stores a bucket's parts."""
+        try:
+            return self._account.head(f"/{swift_upload_container(container)}") is not None
+        except RequestRefused as error:
+            if error.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+                raise
+            return False  # The name may also be too long.
 
     def _many(self, paths: list[str]) -> TransferJob:
         return _job(paths, partial(self._bulk, paths) if self._account.bulk_lines else partial(self._single, paths[0]))
