@@ -64,8 +64,10 @@ _POLLS_PER_PASS = 5
 """The drives are checked at this interval even if nothing has changed, because they may return or be replaced."""
 _DRIVES_S, _SUPERVISOR_S = 10.0, 1.0
 """How long a pass waits for the drives, in the thread and in the supervisor."""
-_CHANGE_S, _ATTEMPT_S, _PAUSE_S = 30.0, 1.0, 0.1
+_CHANGE_S, _ATTEMPT_S = 30.0, 1.0
 """How long a change waits for most drives, which may have to spin up, and how long each attempt waits for all."""
+_PAUSE_S = 0.1
+"""The pause between attempts. One ends at once while a drive's last call is overdue, or another change overlaps it."""
 _SMALL_BYTES = 1 << 18
 """Every pass verifies the files up to this size. Large rings and builders are verified before they are copied."""
 _log = logging.getLogger("objstore.drives")
@@ -146,12 +148,14 @@ def copy_change(directory: ClusterDirectory) -> tuple[bool, list[str]]:
 
 
 def _copy_patiently(directory: ClusterDirectory) -> tuple[bool, list[str]]:
-    deadline_s = time.monotonic() + _CHANGE_S
+    deadline_s, signature = time.monotonic() + _CHANGE_S, None
     while True:
         try:
-            nodes = node_places(directory)
-            drives = {path: is_usable for _, path, is_usable in _drives_of(nodes)}
-            result = _new_writer(directory, nodes)[1].write(drives, _ATTEMPT_S)
+            if signature is None or signature != signature_of(directory.etc):
+                nodes = node_places(directory)
+                drives = {path: is_usable for _, path, is_usable in _drives_of(nodes)}
+                signature, writer = _new_writer(directory, nodes)
+            result = writer.write(drives, _ATTEMPT_S)
             outcome = bool(result.current), _stale(result) or ([] if result.current else ["no drive is usable"])
             if result.is_final or len(result.current) >= majority(len(drives)):
                 return outcome

@@ -4,6 +4,7 @@ import errno
 import io
 import shutil
 import threading
+from unittest.mock import Mock
 
 import pytest
 
@@ -376,8 +377,10 @@ def test_a_command_waits_for_drives_that_have_to_spin_up(site, monkeypatch):
     monkeypatch.setattr(drive_copies, "read_copy", lambda drive: is_awake.wait(PATIENCE_S) and read(drive))
     monkeypatch.setattr(drive_keeper, "_ATTEMPT_S", 0.05)
     monkeypatch.setattr(drive_keeper.time, "sleep", lambda _: is_awake.set())
+    monkeypatch.setattr(drive_keeper, "CopyWriter", writer := Mock(wraps=drive_copies.CopyWriter))
     (site.directory.etc / "note").write_text("new")
     assert drive_keeper.copy_change(site.directory) == (True, [])
+    assert writer.call_count == 1  # Another one would check all rings and run scrypt again.
     site.lose()
     site.start("a", "b", "c", environ=site.key)
     assert site.note == "new"
