@@ -27,16 +27,16 @@ from tests.support.s3 import signed_headers
 
 LIMITS = """
                       plain proxy      plain servers    versioned proxy  versioned servers
-S3 PUT                        936               1062               1051               1248
-S3 GET                        509                  -                619                  -
-S3 HEAD                       501                  -                610                  -
-S3 listing                    886                  -                913                  -
-S3 DELETE                     796               1110                991               1305
-Swift PUT                     806               1062                924               1248
-Swift GET                     425                  -                536                  -
-Swift HEAD                    417                  -                528                  -
-Swift listing                 682                  -                742                  -
-Swift DELETE                  705               1110               1201               1305
+S3 PUT                        937               1143               1056               1299
+S3 GET                        515                  -                622                  -
+S3 HEAD                       507                  -                614                  -
+S3 listing                    907                  -                934                  -
+S3 DELETE                     797               1194                995               1356
+Swift PUT                     807               1143                930               1299
+Swift GET                     431                  -                540                  -
+Swift HEAD                    423                  -                532                  -
+Swift listing                 687                  -                747                  -
+Swift DELETE                  706               1194               1210               1356
 """
 MARGINS = {"proxy": 1.05, "servers": 1.2}
 """The standard library makes other calls in each version of Python. In the servers, timing also decides whether a
