@@ -5,6 +5,7 @@ The directory has a proxy and no drives, so status learns everything from the se
 
 import io
 import itertools
+import shutil
 from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
@@ -65,9 +66,7 @@ class Site:
                     for kind in KINDS:
                         stack.callback(green.spawn(hang_up, self.nodes._services[node, kind].listener).kill)
                 elif state == DRIVE_GONE:
-                    root = self.nodes.device_root(node)
-                    self.nodes.unplug(node)
-                    stack.callback((root / "unplugged").rename, root / f"sd{node}")
+                    stack.enter_context(unplugged(self.nodes.device_root(node) / f"sd{node}"))
             yield
 
     def status(self):
@@ -75,6 +74,19 @@ class Site:
         report, output = self._threads.run(status_json, self.directory, supervisor), io.StringIO()
         code = print_node_status(lambda: report, Terminal(output, output, {}), False)
         return code, report, output.getvalue()
+
+
+@contextmanager
+def unplugged(drive):
+    """Leaves a dangling link, as an unmounted drive does. A write that is under way would create a folder again."""
+    away = drive.rename(drive.with_name("unplugged"))
+    while not drive.is_symlink():
+        shutil.rmtree(drive, ignore_errors=True)
+        with suppress(FileExistsError):
+            drive.symlink_to("unmounted")
+    yield
+    drive.unlink()
+    away.rename(drive)
 
 
 def hang_up(listener):
