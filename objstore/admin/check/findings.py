@@ -84,6 +84,7 @@ class CheckFinding:
     loss: Is present if the data is lost for good.
     remember: Creates damage markers for a verified loss, and returns whether it has.
     hash_hex: The hash of the object or the database, if the finding is about one.
+    is_unmoved: Whether the lost version is still in MinIO's files.
     """
 
     kind: FindingKind
@@ -96,6 +97,7 @@ class CheckFinding:
     remember: Callable[[], bool] | None = field(default=None, compare=False)
     hash_hex: str = field(default="", compare=False)
     has_marker: bool = field(default=False, compare=False)
+    is_unmoved: bool = field(default=False, compare=False)
 
     @property
     def fingerprint(self) -> str:
@@ -110,6 +112,7 @@ class CheckFinding:
             "drives": sorted(self.drives),
             "hash": self.hash_hex,
             "has_marker": self.has_marker,
+            "is_unmoved": self.is_unmoved,
             "consequence": "" if self.loss is None else self.loss.consequence,
             "is_repairable": self.repair is not None,
             "is_repaired": is_repaired,

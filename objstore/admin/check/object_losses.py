@@ -23,7 +23,7 @@ from objstore.admin.check.markers import DriveMarkers, create_markers, end_marke
 from objstore.admin.check.repairs import restore_copies, row_for
 from objstore.admin.check.subjects import CheckSubject, subject_of
 from objstore.admin.check.unidentified import unidentified_finding
-from objstore.admin.check.unmoved import UNMOVED, is_placeholder
+from objstore.admin.check.unmoved import is_placeholder
 from objstore.consistency.quorum import majority
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
@@ -101,7 +101,7 @@ def _judged(context: CheckContext, facts: ObjectFacts, finding: CheckFinding) ->
     if finding.kind is FindingKind.UNREACHABLE:
         return finding
     if finding.kind is FindingKind.LOST and is_placeholder(facts.row):
-        finding = replace(finding, detail=UNMOVED)
+        finding = replace(finding, detail="it has not been moved out of MinIO's files", is_unmoved=True)
     drives, indexes = context.drives, {*facts.container.policies, *facts.markers}
     for policy in (each for each in drives.cluster.policies if not indexes or each.index in indexes):
         if doubt := drives.doubt_about(policy.ring_name, facts.hash_hex):

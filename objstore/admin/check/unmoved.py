@@ -10,8 +10,6 @@ from objstore.wire.check import ListedRow, RowContents
 
 PLACEHOLDER_ETAG = "592efd78df89afdc0b315a4a5b088173"
 """The ETag in the row of a placeholder."""
-UNMOVED = "it has not been moved out of MinIO's files"
-"""The detail of the finding about a placeholder."""
 
 
 def is_placeholder(row: ListedRow | None) -> bool:

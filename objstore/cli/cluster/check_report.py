@@ -8,7 +8,6 @@ from typing import Any
 
 from objstore.admin.check.findings import CheckVerdict, FindingKind, FindingSeverity
 from objstore.admin.check.run import STEPS, CheckProgress
-from objstore.admin.check.unmoved import UNMOVED
 from objstore.core.account_names import short_account
 from objstore.core.sizes import describe_size
 
@@ -83,7 +82,7 @@ def plan_lines(summary: Json, findings: Iterable[Json]) -> Iterator[str]:
 
 
 def _is_unmoved(finding: Json) -> bool:
-    return bool(finding["consequence"]) and finding["detail"] == UNMOVED
+    return bool(finding["consequence"] and finding.get("is_unmoved"))
 
 
 def _loss_lines(finding: Json) -> list[str]:
