@@ -52,7 +52,9 @@ class Scope:
             recorded.pop(feature, None)
         for path in self.free_info:
             section, _, key = path.partition(".")
-            if key in ours.get(section, {}):
+            if not key:
+                recorded |= {section: ours[section]} if section in ours else {}
+            elif key in ours.get(section, {}):
                 recorded[section][key] = ours[section][key]
             else:
                 recorded.get(section, {}).pop(key, None)
