@@ -13,6 +13,7 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engines import EngineContext, engines_for
 from tests.support.databases import account_databases, container_databases
+from tests.support.live_databases import when_unlocked
 
 
 def damage_database(nodes, path, statement, values=(), *, count=None):
@@ -23,9 +24,8 @@ def damage_database(nodes, path, statement, values=(), *, count=None):
         for node in primaries[:count]:
             database = databases.at(f"{nodes.device_root(node.id)}/sd{node.id}", str(partition), hash_hex)
             database.flush()
-            with closing(connect(database.files()[-1])) as connection:
-                connection.execute("PRAGMA busy_timeout = 20000")
-                connection.execute("BEGIN IMMEDIATE")
+            with closing(when_unlocked(connect, database.files()[-1])) as connection:
+                when_unlocked(connection.execute, "BEGIN EXCLUSIVE")
                 triggers = connection.execute("SELECT name, sql FROM sqlite_master WHERE type = 'trigger'").fetchall()
                 for name, _ in triggers:
                     connection.execute(f"DROP TRIGGER {name}")

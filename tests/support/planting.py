@@ -31,6 +31,7 @@ from tests.support.bit_rot import flip_bit
 from tests.support.cluster import Cluster, objstore
 from tests.support.databases import account_databases, container_databases
 from tests.support.drive_objects import DriveObjects
+from tests.support.live_databases import when_unlocked
 from tests.support.lying_there import Disks
 
 ACCOUNT = "AUTH_admin"
@@ -218,7 +219,7 @@ class Drives:
     def sql(self, path, statement, values=(), count=None):
         """Runs a statement on all replicas of a database, or on the first ones. Returns the last one's rows."""
         for file in self.databases(path)[:count]:
-            with closing(connect(str(file))) as connection:
+            with closing(when_unlocked(connect, str(file))) as connection:
                 connection.execute("PRAGMA busy_timeout = 60000")  # The server may be merging pending rows.
                 rows = connection.execute(statement, values).fetchall()
         return rows

@@ -15,6 +15,7 @@ from objstore.db.connection import connect
 from objstore.db.file_copy import snapshot
 from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.database_replicas import Replicas
+from tests.support.live_databases import when_unlocked
 
 ALL = (0, 1, 2)
 
@@ -62,9 +63,9 @@ class Sharding:
             broker.database.flush()
             fresh = f"{location.directory}/{location.hash}_{self.epoch}.db"
             snapshot(location.new_path, fresh)
-            with closing(connect(fresh)) as connection:
-                connection.execute("DELETE FROM object")
-                connection.execute("UPDATE container_info SET id = id || '-fresh'")
+            with closing(when_unlocked(connect, fresh)) as connection:
+                when_unlocked(connection.execute, "DELETE FROM object")
+                when_unlocked(connection.execute, "UPDATE container_info SET id = id || '-fresh'")
         return self
 
     def cleave(self, count=None, replicas=ALL):

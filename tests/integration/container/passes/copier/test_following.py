@@ -31,6 +31,7 @@ from objstore.wire.row_feed import ALL_LANES, FEED, LARGE_BYTES
 from tests.support.copier import ACCOUNT, CopierWorld
 from tests.support.database_replicas import Replicas
 from tests.support.lifecycle import expire, rule, tag
+from tests.support.live_databases import when_unlocked
 from tests.support.sharding import Sharding
 from tests.support.storage_nodes import forget_settings
 
@@ -174,8 +175,8 @@ def test_a_replica_with_a_new_id_causes_no_second_copy(world):
     world.write("a", "b")
     world.copy()
     for path in database_files(world):
-        with closing(Connection(path)) as connection, connection:
-            connection.execute("UPDATE container_info SET id = id || 'x'")
+        with closing(Connection(path)) as connection:
+            when_unlocked(connection.execute, "UPDATE container_info SET id = id || 'x'")
         assert world.copy() == []
 
 
