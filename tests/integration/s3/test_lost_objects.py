@@ -20,6 +20,7 @@ from objstore.replication.losses import sweep
 from objstore.replication.losses.local import LocalLosses
 from objstore.ring.formats.ring_file import load
 from objstore.ring.reload import ReloadingRing
+from objstore.runtime import green
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
@@ -264,6 +265,18 @@ def test_a_damaged_post_leaves_the_body_in_place(world, layout):
         assert store.get() == NEW and b"red" in store.get("?tagging")
         store.repair()
         assert store.marked() == [] and all(store.live(member).meta for member in store.all)
+
+
+@pytest.mark.parametrize("layout", ["replicas", "2+2"])
+@pytest.mark.parametrize("intact", [0, -1], ids=["first", "last"])
+def test_the_only_intact_post_is_found_if_its_server_responds_last(world, layout, intact):
+    store = world(layout)
+    assert store.bucket("PUT", "/a?tagging", TAGS).status == 200
+    damaged = [member for member in store.all if member != store.all[intact]]
+    store.corrupt_post(damaged)
+    store.quarantine(damaged)
+    store.nodes.refuses = lambda kind, node, _: (kind, node) == ("object", store.members[intact]) and green.sleep(0.1)
+    assert (store.bucket("HEAD", "/a").status, store.get()) == (200, NEW) and b"red" in store.get("?tagging")
 
 
 @both_kinds("single", "replicas")
