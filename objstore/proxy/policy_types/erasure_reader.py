@@ -106,7 +106,7 @@ class ErasureReader:
         header = {key.lower(): value for key, value in request.headers}.get
         kept = [item for item in request.headers if item[0].lower() not in _EVALUATED_HERE]
         plain = request._replace(headers=[*kept, BY_SEALS])
-        is_strong, failed, heard_count = is_agreed or self._place.settings.is_strong, None, 0
+        is_strong, failed, response_count = is_agreed or self._place.settings.is_strong, None, 0
         if not is_thorough and (result := self._read_locally(plain, header, name, is_strong)) is not None:
             return result
         for _ in range(_ATTEMPTS):
@@ -118,7 +118,7 @@ class ErasureReader:
                 if (heads := read.key_heads) and not is_agreed_head(heads):
                     return _UNAVAILABLE
                 # A further member may have the only intact copy of the metadata, so its response is worth an attempt.
-                if times is None or (times == failed and len(read.versions) <= heard_count):
+                if times is None or (times == failed and len(read.versions) <= response_count):
                     # Without strong consistency, handoffs may have acknowledged a version that no primary has.
                     found = None if is_strong else self._result(read, NOTHING, plain, header, name)
                     return found if found is not None and found.is_found else _UNAVAILABLE
@@ -126,7 +126,7 @@ class ErasureReader:
                     if heads and times.is_known:
                         result.headers[KEY_HEAD] = min(heads)
                     return result
-                failed, heard_count = times, len(read.versions)
+                failed, response_count = times, len(read.versions)
             finally:
                 read.close()
         return _UNAVAILABLE
