@@ -9,17 +9,14 @@ from collections import Counter
 
 import pytest
 
-from objstore import __version__
 from objstore.config.inifile import read_ini
 from objstore.node.config_lease import LEASE_S
-from tests.promises import releases
 from tests.s3.signing import Signer, sha256
-from tests.support.cluster import PATIENCE_S, TODAY, Cluster, objstore, until
+from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.peer_nodes import three_peers, wait_until_settled
 
 pytestmark = pytest.mark.cluster
 
-PREVIOUS = "e876efb6"
 KMS = {"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": "finance"}
 
 
@@ -130,37 +127,3 @@ def test_a_node_that_was_down_catches_up_before_it_serves_and_a_lone_node_stops_
         for machine in peers:
             machine.assert_no_traceback()
             assert not [secret for secret in secrets if secret in machine.logs()]
-
-
-@pytest.mark.long
-def test_nodes_of_the_previous_release_share_users_and_keep_them_through_the_upgrade(tmp_path):
-    if not releases.is_in_history(PREVIOUS):
-        pytest.skip(f"{PREVIOUS} is not in this clone's history (git fetch --unshallow)")
-    previous = (releases.installed(PREVIOUS, tmp_path / "previous"),)
-
-    def upgrade(machine):
-        machine.stop()
-        machine.program = TODAY
-        machine.start()
-
-    def wait_for(user, status):
-        until(lambda: all(login(machine, user) == status for machine in peers), f"{user} gets {status}")
-
-    with three_peers(tmp_path, program=previous) as peers:
-        first, second, third = peers
-        third.configure("filter:tempauth", "user_only_third", "k .admin")
-        upgrade(second)
-        wait_until_settled([second])
-        for words in ((), ("--all",)):
-            output = objstore("status", second.directory.root, *words)[1]
-            assert f"Release:  0.3 or earlier on n1, n3; {__version__} on n2\n" in output
-        done(second, "user", "add", "from:new", "--key", "k")
-        done(first, "user", "add", "from:old", "--key", "k")
-        wait_for("from:new", 200), wait_for("from:old", 200)
-        done(second, "user", "remove", "from:old")
-        assert "n3: it runs an earlier release" in done(second, "config", "set", "encrypt=all")
-        wait_for("from:old", 401)
-        upgrade(third), upgrade(first)
-        wait_for("only:third", 200), wait_for("from:new", 200), wait_for("from:old", 401)
-        until(lambda: objstore("config", "diff", first.directory.root)[0] == 0, "the nodes agree")
-        assert [machine.setting("filter:encryption", "encrypt") for machine in peers] == ["all"] * 3

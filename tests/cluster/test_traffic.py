@@ -15,10 +15,9 @@ from objstore.cluster.trust.cluster_key import KEY_FILE
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.replication.rsync_login import credentials
 from tests.cluster.test_rsync import answers, url
-from tests.promises import releases
-from tests.promises.test_upgrade import Load
 from tests.replay.client import Outgoing, exchange
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
+from tests.support.load import Load
 from tests.support.machines import Machines
 from tests.support.neighbours import address_of
 from tests.support.packed import LARGE
@@ -26,7 +25,6 @@ from tests.support.proof import proven
 from tests.support.secrets_scan import exposures
 
 pytestmark = pytest.mark.cluster
-PREVIOUS = "d5033673"
 REQUEST = b"GET /recon/time HTTP/1.1\r\nHost: h\r\n\r\n"
 
 
@@ -156,29 +154,20 @@ def test_requests_reuse_their_connections_to_the_storage_servers(tmp_path, optio
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("has_old_node", [False, True], ids=["current nodes", "with the previous release"])
-def test_the_mode_and_the_key_change_under_load_without_an_error(tmp_path, has_old_node):
-    if has_old_node and not releases.is_in_history(PREVIOUS):
-        pytest.skip(f"commit {PREVIOUS} is not in this clone")
-    options = {"program": [releases.installed(PREVIOUS, tmp_path / "previous")]} if has_old_node else {}
+def test_the_mode_and_the_key_change_under_load_without_an_error(tmp_path):
     with Machines(tmp_path) as machines:
-        first = machines.add(is_started=False, engine="files" if has_old_node else "packed")
+        first = machines.add(is_started=False)
         first.add_user(Load.USER, "load", ".admin")
         change(first, "open")
         first.start()
         machines.add()
-        last = machines.add(**options)
+        machines.add()
         machines.wait_for_rings()
         for machine in machines.all:
             machine.reload()
         until(lambda: first.request("PUT", "/load", user=Load.USER)[0] in (201, 202), "the container exists")
-        # On loopback, every connection comes from 127.0.0.1.
-        exempt = ["--exempt", last.ip, "127.0.0.1"] if has_old_node else []
-        if has_old_node:
-            code, _, error = objstore("traffic", first.directory.root, "authenticated")
-            assert code == 1 and "earlier release" in error
         with Load(machines.all).running() as load:
-            for step in (["authenticated", *exempt], ["encrypted"], None, ["open"]):
+            for step in (["authenticated"], ["encrypted"], None, ["open"]):
                 if step is None:
                     assert objstore("node", "rotate-key", first.directory.root)[0] == 0
                 else:

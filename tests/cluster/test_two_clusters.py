@@ -16,7 +16,6 @@ from objstore.ring.model import ReplicaLocation
 from objstore.wire.identity import TARGET, cluster_id
 from tests.promises import releases
 from tests.support.cluster import Cluster, objstore, until
-from tests.support.machines import Machines
 from tests.support.neighbours import address_of, neighbour, reasons, stored, swap
 from tests.support.rings import make_device
 from tests.support.rounds import MENDING, Part, Rounds
@@ -182,20 +181,3 @@ def test_a_cluster_of_the_previous_release_is_protected_from_its_first_start(tmp
         swap(upgraded.device_path("n1"), upgraded.device_path("n2"))
         upgraded.start()
         assert {reason["node"] for reason in reasons(upgraded, "disk")} == {"n1", "n2"}
-
-
-@pytest.mark.long
-def test_nodes_of_the_previous_release_and_of_this_one_form_quorums_together(tmp_path, previous_release):
-    """Of two nodes, each holds a majority of some partitions, so each proxy depends on the other node's servers."""
-    with Machines(tmp_path) as machines:
-        old, new = machines.add(program=previous_release), machines.add()
-        machines.wait_for_rings()
-        old.reload()  # Its servers would otherwise use the ring from before the join for up to 15 s.
-        new.configure_cluster("swift-constraints", "max_meta_count", 91)
-        for number, (writer, reader) in enumerate([(old, new), (new, old)] * 6):
-            until(lambda: writer.request("PUT", "/c")[0] in (201, 202), "the container exists", 240, 1)  # noqa: B023
-            until(lambda: writer.request("PUT", f"/c/{number}", b"x")[0] == 201, "it is written", 240, 1)  # noqa: B023
-            assert reader.request("GET", f"/c/{number}")[2] == b"x"
-        assert all(stored(machine.drives[0]) for machine in (old, new))
-        assert reasons(new, "wrong-server") == []
-        assert "another cluster" not in old.logs() + new.logs()

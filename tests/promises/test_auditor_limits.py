@@ -35,7 +35,7 @@ def test_the_generated_limit_yields_and_one_from_config_set_is_strict_until_it_i
 
 @pytest.mark.long
 @pytest.mark.cluster
-def test_a_directory_of_the_last_release_gets_verified_and_its_files_stay_fit_for_a_rollback(tmp_path, directory_ports):
+def test_a_directory_of_the_last_release_gets_verified_without_a_change_of_its_files(tmp_path, directory_ports):
     cluster = Cluster(directories.unpack(NAMES[-1], tmp_path))
     # With a pass every second, the other daemons would leave the auditors little time on a busy machine.
     for kind, section, key, _ in (*everything.SETTINGS, *features.SETTINGS):

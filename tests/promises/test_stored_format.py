@@ -1,26 +1,29 @@
-"""Release 0.4 can take a cluster back until the operator confirms the new format, and refuses its drives after that."""
+"""An upgraded cluster keeps its stored_format until the operator confirms the new one."""
 
-import hashlib
-import re
 import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
+from objstore.admin.reports.stored_totals import local_drives
 from objstore.config.cluster import load_cluster
-from objstore.storage.packed.volumes import ENTRIES_MARK
+from objstore.db import second_copy
+from objstore.db.pending import journal
+from objstore.runtime.disk import sql_header
+from objstore.runtime.disk.sql_header import PageFormat
 from tests.promises import answers, features
 from tests.promises.test_upgrade import all_agree, installed
 from tests.support.cluster import PATIENCE_S, TODAY, Cluster, objstore, until
-from tests.support.machines import Machines
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 HINT = "objstore config set --cluster DIR stored_format=6"
-LARGE = b"0123456789" * 110_000
+FINISHED = "no drive has data of format 6 any more"
 
 
 @pytest.fixture(scope="module")
 def earlier(tmp_path_factory):
-    return installed("0.4", tmp_path_factory.mktemp("release"))
+    return installed("0.5", tmp_path_factory.mktemp("release"))
 
 
 def restart_with(cluster, program):
@@ -29,29 +32,8 @@ def restart_with(cluster, program):
     cluster.start()
 
 
-def confirm(cluster):
-    return objstore("config", "set", cluster.directory.root, "stored_format=6")
-
-
-def marks(cluster):
-    return list(cluster.directory.nodes.rglob(ENTRIES_MARK))
-
-
-def stored_files(cluster):
-    """Returns a digest of each volume and each object's file."""
-    paths = [path for pattern in ("*.v?", "*.data", "*.ts") for path in cluster.directory.nodes.rglob(pattern)]
-    return {path: hashlib.md5(path.read_bytes()).digest() for path in paths}
-
-
 def quarantined(cluster):
     return list(cluster.directory.nodes.glob("*/*/quarantined/*/*"))
-
-
-def one_pass(program, cluster, daemon):
-    """Runs an object daemon of an installed release once."""
-    command = program[0].parents[1] / ".venv" / "bin" / f"objstore-object-{daemon}"
-    words = command, cluster.directory.server_conf("n1", "object"), "--once"
-    return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_S)
 
 
 def cluster_of(program, directory):
@@ -61,96 +43,89 @@ def cluster_of(program, directory):
     return cluster
 
 
-def test_an_unconfirmed_cluster_that_has_used_versioning_can_be_rolled_back(earlier, tmp_path):
-    with cluster_of(earlier, tmp_path / "c") as cluster:
-        code, _, error = confirm(cluster)
-        assert code == 1 and "this machine: it runs release 0.4.0" in error
-        restart_with(cluster, TODAY)
-        code, output, _ = objstore("status", cluster.directory.root)
-        assert code == 0 and HINT in output
-        account = features.Features(cluster)
-        account.fill_0_3()
-        refused = cluster.request("POST", "/versions", user=features.USER, query="?convert-versions=native")
-        assert refused[0] == 409 and b"stored_format" in refused[2]
-        recorded = answers.settled(cluster, lambda _: account.questions())
-        assert not marks(cluster)
+def set_format(cluster, number):
+    return objstore("config", "set", cluster.directory.root, f"stored_format={number}")
 
-        restart_with(cluster, earlier)
+
+def on_drives(cluster, pattern):
+    return [path for drive in local_drives(cluster.directory, "container") for path in drive.glob(pattern)]
+
+
+def page_formats(cluster):
+    paths = on_drives(cluster, "accounts/*/*/*/*.db") + on_drives(cluster, "containers/*/*/*/*.db")
+    return {sql_header.parse(path.read_bytes()).page_format for path in paths}
+
+
+def traces_of_format_6(cluster):
+    folders = on_drives(cluster, second_copy.DIRECTORY) + on_drives(cluster, journal.DIRECTORY)
+    return [*page_formats(cluster) & {PageFormat.CHECKSUMS}, *folders]
+
+
+def audit(cluster, node="n1"):
+    """Runs one pass of both auditors of databases."""
+    for kind in ("account", "container"):
+        program = Path(sys.executable).with_name(f"objstore-{kind}-auditor")
+        words = program, cluster.directory.server_conf(node, kind), "--once"
+        result = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_S)
+        assert result.returncode == 0, result.stderr
+
+
+def fill(cluster):
+    account = features.Features(cluster)
+    account.fill_0_3()
+    return account, answers.settled(cluster, lambda _: account.questions())
+
+
+def test_the_format_can_be_raised_lowered_and_raised_again(earlier, tmp_path):
+    with cluster_of(earlier, tmp_path / "c") as cluster:
+        account, recorded = fill(cluster)
+        restart_with(cluster, TODAY)
+        assert HINT in objstore("status", cluster.directory.root)[1]
+        audit(cluster)
+        assert page_formats(cluster) == {PageFormat.PLAIN} and not traces_of_format_6(cluster)
+
+        assert set_format(cluster, 6)[0] == 0 and HINT not in objstore("status", cluster.directory.root)[1]
+        audit(cluster)
+        assert page_formats(cluster) == {PageFormat.CHECKSUMS}
         all_agree(cluster, recorded)
+
+        assert cluster.request("PUT", "/new")[0] == cluster.request("PUT", "/new/pending", b"1")[0] == 201
+        code, output, error = set_format(cluster, 5)
+        assert code == 0 and FINISHED in output, error
+        assert not traces_of_format_6(cluster)
         account.continue_work()
+        assert cluster.request("PUT", "/new/later", b"2")[0] == 201
+
+        assert set_format(cluster, 6)[0] == 0
+        audit(cluster)
+        assert page_formats(cluster) == {PageFormat.CHECKSUMS} and not quarantined(cluster)
+        assert cluster.request("GET", "/new")[2] == b"later\npending\n"
         cluster.assert_no_traceback()
 
 
-@pytest.mark.parametrize("bodies", [(b"small", LARGE), (LARGE,)], ids=["records", "only files"])
-def test_the_earlier_release_refuses_a_drive_with_entries_and_changes_nothing(earlier, tmp_path, bodies):
-    with cluster_of(earlier, tmp_path / "c") as cluster:
+def test_replicas_get_their_checksums_after_an_upgrade(earlier, tmp_path):
+    """Unlike a single replica, each needs the confirmation of its peers, which require the cluster key."""
+    with Cluster(tmp_path / "c", nodes=3, program=earlier) as cluster:
+        assert cluster.request("PUT", "/c")[0] == cluster.request("PUT", "/c/o", b"1")[0] == 201
         restart_with(cluster, TODAY)
-        assert confirm(cluster)[0] == 0 and HINT not in objstore("status", cluster.directory.root)[1]
-        assert cluster.request("PUT", "/c")[0] == 201
-        assert cluster.request("PUT", "/c/o", bodies[0])[0] == 201
-        assert cluster.request("POST", "/c", None, {"X-Versions-Enabled": "true"})[0] == 204
-        written = {cluster.request("PUT", "/c/o", body)[1]["x-object-version-id"]: body for body in bodies}
-        assert marks(cluster)
-        cluster.stop()
-        before, conf = stored_files(cluster), cluster.directory.swift_conf.read_text()
+        assert set_format(cluster, 6)[0] == 0 and page_formats(cluster) >= {PageFormat.PLAIN}
 
-        cluster.program = earlier
-        assert cluster.start_unready().wait(20) == 78 and "stored_format" in cluster.output()
-        cluster.directory.swift_conf.write_text(re.sub(r"stored_format.*\n", "", conf))
-        cluster.start()
-        assert [cluster.request(method, "/c/o")[0] for method in ("GET", "PUT", "DELETE")] == [503] * 3
-        until(lambda: "has format version 2" in cluster.logs(), "the log names the reason")
-        cluster.stop()
-        for daemon in ("auditor", "replicator"):
-            assert "has format version 2" in one_pass(earlier, cluster, daemon).stderr
-        assert stored_files(cluster) == before and not quarantined(cluster)
+        def have_checksums():
+            for node in ("n1", "n2", "n3"):
+                audit(cluster, node=node)
+            return page_formats(cluster) == {PageFormat.CHECKSUMS}
 
-        cluster.directory.swift_conf.write_text(conf)
-        restart_with(cluster, TODAY)
-        for version, body in written.items():
-            assert cluster.request("GET", "/c/o", query=f"?version-id={version}")[::2] == (200, body)
+        until(have_checksums, "every database has checksums")
+        cluster.assert_no_traceback()
 
 
-def test_the_earlier_release_reads_the_drives_again_after_a_conversion_to_files(earlier, tmp_path):
-    with cluster_of(earlier, tmp_path / "c") as cluster:
-        restart_with(cluster, TODAY)
-        assert confirm(cluster)[0] == 0
-        account = features.Features(cluster)
-        account.fill_0_3()
-        recorded = answers.settled(cluster, lambda _: account.questions())
-        assert objstore("engine", cluster.directory.root, "files")[0] == 0 and not marks(cluster)
-        assert objstore("config", "unset", cluster.directory.root, "stored_format")[0] == 0
-
-        restart_with(cluster, earlier)
+def test_the_return_to_swifts_layout_lowers_the_format_of_a_new_cluster(tmp_path):
+    with cluster_of(TODAY, tmp_path / "c") as cluster:
+        account, recorded = fill(cluster)
+        assert page_formats(cluster) == {PageFormat.CHECKSUMS}
+        code, output, error = objstore("engine", cluster.directory.root, "files")
+        assert code == 0 and FINISHED in output, error
+        assert load_cluster(cluster.directory.etc).stored_format == 5 and not traces_of_format_6(cluster)
         all_agree(cluster, recorded)
-        assert not one_pass(earlier, cluster, "auditor").returncode
+        account.continue_work()
         assert not quarantined(cluster)
-
-
-def test_the_confirmation_needs_all_nodes_and_then_excludes_the_earlier_release(earlier, tmp_path):
-    with Machines(tmp_path) as machines:
-        first, second = machines.add(program=earlier), machines.add(program=earlier)
-        restart_with(first, TODAY)
-        machines.wait_for_rings()
-        code, _, error = confirm(first)
-        assert code == 1 and f"{second.name}: it runs release 0.4.0" in error
-        second.stop()
-        code, _, error = confirm(first)
-        assert code == 1 and f"({second.name}: " in error
-        assert load_cluster(first.directory.etc).stored_format == 4
-
-        restart_with(second, TODAY)
-        until(lambda: confirm(first)[0] == 0, "the confirmation is stored", poll_s=1)
-        assert [load_cluster(each.directory.etc).stored_format for each in machines.all] == [6, 6]
-
-        assert first.request("PUT", "/c", None, {"X-Versions-Enabled": "true"})[0] == 201
-        assert first.request("PUT", "/c/o", b"native")[0] == 201
-        code, output, error = objstore("engine", second.directory.root, "files")
-        assert code == 0 and "the versions of admin/c" in output, error
-        assert first.request("GET", "/c/o")[::2] == (200, b"native")
-        assert "no drive has data of format 6" in output
-
-        token = first.join_token()
-        with pytest.raises(AssertionError, match="upgrade objstore on that node"):
-            machines.add(program=earlier, token=token, is_started=False)
-        assert load_cluster(machines.add(token=token, is_started=False).directory.etc).stored_format == 5

@@ -1,4 +1,4 @@
-"""The mark of a log that has had entries. tests/promises/test_stored_format.py shows its effect on release 0.4."""
+"""The mark of a log that has had entries."""
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.volumes import ENTRIES_MARK, MANIFEST, Volume, note_entries, read_manifest, write_manifest
