@@ -3,8 +3,4 @@
 Read doc/architecture.md first. The layers it draws are kept by tests/unit/test_architecture.py.
 """
 
-from objstore.compatibility import importer
-
 __version__ = "0.7.0"
-
-importer.install()

@@ -1,1 +1,1 @@
-"""Tests of backward compatibility: names in scripts and files, cluster directories, and the protocol between nodes."""
+"""Tests of backward compatibility: names in scripts and files, cluster directories, and upgrades."""

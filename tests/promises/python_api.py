@@ -1,9 +1,4 @@
-"""Describes the public Python names of the objstore that it imports, with their signatures.
-
-This file needs nothing but an importable objstore with its optional packages, so it runs in the environment of any
-release. It has produced the files in python/:
-
-    CHECKOUT/.venv/bin/python -P tests/promises/python_api.py
+"""Describes Python names with their signatures, in the format of the files in python/.
 
 A line that starts with a letter names a module. The indented lines below it are the module's definitions:
 
@@ -17,16 +12,12 @@ A line that starts with a letter names a module. The indented lines below it are
 
 from __future__ import annotations
 
-import ast
 import dis
 import enum
-import importlib
 import inspect
 from collections.abc import Iterator
 from functools import cache
 from itertools import pairwise
-from pathlib import Path
-from types import ModuleType
 
 _SPECIAL_METHODS = frozenset(
     f"__{name}__" for name in ("bool", "call", "contains", "enter", "exit", "getitem", "iter", "len", "next", "setitem")
@@ -36,14 +27,6 @@ _SPECIAL_METHODS = frozenset(
 
 def is_public(name: str) -> bool:
     return not name.startswith("_") or name in _SPECIAL_METHODS
-
-
-def describe_module(module: ModuleType) -> Iterator[str]:
-    """Yields a line for each public definition, and for each imported name that the module exports explicitly."""
-    defined = _defined_names(ast.parse(Path(module.__file__).read_text()).body)
-    for name in sorted({*defined, *vars(module).get("__all__", ())}):
-        if is_public(name) and name in vars(module):
-            yield from describe(name, vars(module)[name], module.__name__)
 
 
 def describe(name: str, value: object, module: str) -> Iterator[str]:
@@ -102,20 +85,6 @@ def signature_text(function: object, skipped: int) -> str:
     return str(inspect.Signature(bare)).replace("=0", "=")
 
 
-def _defined_names(statements: list[ast.stmt]) -> Iterator[str]:
-    for node in statements:
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
-            yield node.name
-        elif isinstance(node, ast.Assign | ast.AnnAssign):
-            for target in node.targets if isinstance(node, ast.Assign) else [node.target]:
-                names = (each for each in ast.walk(target) if isinstance(each, ast.Name))
-                yield from (each.id for each in names if isinstance(each.ctx, ast.Store))
-        elif isinstance(node, ast.ImportFrom):
-            yield from (each.name for each in node.names if each.asname == each.name)
-        elif isinstance(node, ast.If | ast.Try):
-            yield from _defined_names(node.body + node.orelse)
-
-
 def _assigned_attributes(owner: type) -> Iterator[str]:
     """Yields each NAME of a statement `self.NAME = …` in the methods of a class."""
     for method in filter(inspect.isfunction, vars(owner).values()):
@@ -125,17 +94,3 @@ def _assigned_attributes(owner: type) -> Iterator[str]:
             loaded = load.argval[-1:] if isinstance(load.argval, tuple) else (load.argval,)
             if store.opname == "STORE_ATTR" and loaded == ("self",):
                 yield store.argval
-
-
-def _modules() -> Iterator[ModuleType]:
-    top = Path(importlib.import_module("objstore").__file__).parent
-    for path in sorted(top.rglob("*.py")):
-        parts = [part for part in path.relative_to(top.parent).with_suffix("").parts if part != "__init__"]
-        # The definitions in objstore.compatibility are promised by their old names, not by their present ones.
-        if all(map(is_public, parts)) and "compatibility" not in parts:
-            yield importlib.import_module(".".join(parts))
-
-
-if __name__ == "__main__":
-    for each_module in _modules():
-        print(each_module.__name__, *describe_module(each_module), sep="\n ")

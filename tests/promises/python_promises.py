@@ -1,7 +1,7 @@
 """Compares this checkout with the Python names and signatures that the files in python/ record.
 
-python/RELEASE.txt has the lines of python_api.py that a release added or changed. Up to release 0.4 these are all
-public names. 0.5.txt has all names that doc/python.md listed in that release, and later files have those that it gains.
+python/RELEASE.txt has the lines of python_api.py that a release added or changed. 0.5.txt has all names that
+doc/python.md listed in that release, and later files have those that it gains.
 """
 
 from __future__ import annotations
@@ -10,33 +10,21 @@ import importlib
 import inspect
 import pkgutil
 import re
-import warnings
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 import objstore
-from objstore.compatibility import importer
-from objstore.compatibility.changed_calls import CALLS
-from objstore.compatibility.moved_names import ARGUMENTS, ATTRIBUTES, FIELDS, NEXT_PART_POWER
-from objstore.config.settings import Settings
 from tests.promises import python_api
-from tests.promises.python_exceptions import PROVIDED
 
 FOLDER = Path(__file__).with_name("python")
 PAGE = Path(__file__).parents[2] / "doc" / "python.md"
-COMPLETE = ("0.2", "0.3", "0.4")
-"""The releases that promised all their public names."""
+PROVIDED = {"objstore.http.wsgi.environ:InfoService"}
+"""The protocols that only the proxy implements. Filters call them, so they may gain members and optional parameters."""
 
-_RESTORE = "Restore it, or add a row to objstore/compatibility/moved_names.py."
-_ADAPT = (
-    "Keep the old parameters in their order, and put new ones last, with defaults. Otherwise add a row to FIELDS in "
-    "objstore/compatibility/moved_names.py, or to changed_calls.py there."
-)
-_SEPARATE = (
-    "An implementation that was written for the release lacks it. Put it into a protocol of its own, or make the "
-    "callers tolerate its absence and add it to tests/promises/python_exceptions.py."
-)
+_RESTORE = "Restore it."
+_ADAPT = "Keep the old parameters in their order, and put new ones last, with defaults."
+_SEPARATE = "An implementation that was written for the release lacks it."
 
 
 class Promise(NamedTuple):
@@ -56,7 +44,7 @@ class Promise(NamedTuple):
 
 
 class Breach(NamedTuple):
-    """A promise that is not kept. `key` identifies it in python_exceptions.py."""
+    """A promise that is not kept."""
 
     key: str
     problem: str
@@ -101,9 +89,7 @@ def record(promises: Iterable[Promise]) -> None:
 
 
 def breaches(promises: Iterable[Promise]) -> list[Breach]:
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)
-        return list({each.key: each for promise in promises for each in _breaches(promise)}.values())
+    return list({each.key: each for promise in promises for each in _breaches(promise)}.values())
 
 
 def report(found: Iterable[Breach]) -> str:
@@ -115,11 +101,9 @@ def report(found: Iterable[Breach]) -> str:
     return f'Programs for earlier releases would fail:\n\n{listed}See "Python names" in doc/changing.md.'
 
 
-def accepts(new: str, old: str, *, by_keyword: bool = False) -> bool:
+def accepts(new: str, old: str) -> bool:
     """Returns whether the parameters `new` take every call that `old` took, with the same meaning."""
     now, then = _Parameters.of(new), _Parameters.of(re.sub(r"(, _\w+=)+\)", ")", old))  # Private fields come last.
-    if by_keyword:
-        then = then._replace(positional=[])
     pairs = list(zip(then.positional, now.positional, strict=False))
     # A parameter whose name is private or positional-only is identified by its position.
     renamed = {was: name for was, name in pairs if was.startswith("_") or was not in then.keywords}
@@ -169,11 +153,9 @@ def _breaches(promise: Promise) -> Iterator[Breach]:
         yield Breach(key, "is gone", _RESTORE)
         return
     if promise.parameters:
-        # The order of settings is that of the sample files, and several releases have inserted settings.
-        by_keyword = not member and isinstance(value, type) and issubclass(value, Settings)
-        forms = list(_call_forms(value, member))
-        if not any(form and accepts(form, promise.parameters, by_keyword=by_keyword) for form in forms):
-            yield Breach(key, f"took {promise.parameters}, but takes {forms[0] or 'no call'}", _ADAPT)
+        current = python_api.method_parameters(value, member) if member else python_api.parameters(value)
+        if not (current and accepts(current, promise.parameters)):
+            yield Breach(key, f"took {promise.parameters}, but takes {current or 'no call'}", _ADAPT)
     elif member and python_api.method_parameters(value, member):
         yield Breach(key, "was a value, but is a method", _RESTORE)
     if python_api.is_protocol(value) and f"{value.__module__}:{value.__name__}" not in PROVIDED:
@@ -185,44 +167,8 @@ def _breaches(promise: Promise) -> Iterator[Breach]:
 def _added_to_protocol(promise: Promise, protocol: type, member: str) -> list[str]:
     """Returns the members, or the parameters of one method, that the product may use and the release did not have."""
     if ":" in promise.line:
-        added = python_api.members(protocol) - set(promise.line.split()[1:])
-        return sorted(name for name in added if not _replacement(protocol, name))
+        return sorted(python_api.members(protocol) - set(promise.line.split()[1:]))
     if not (promise.parameters and inspect.isfunction(method := inspect.getattr_static(protocol, member, None))):
         return []
     now = _Parameters.of(python_api.signature_text(inspect.unwrap(method), skipped=1))
     return [f"{member}({name})" for name in sorted(now.keywords - _Parameters.of(promise.parameters).keywords)]
-
-
-def _replacement(owner: object, member: str) -> str:
-    """Returns the row of ATTRIBUTES for a member of a class or of its bases, or ""."""
-    rows = (ATTRIBUTES.get(it.__module__, {}).get(f"{it.__name__}.{member}") for it in getattr(owner, "__mro__", ()))
-    return next(filter(None, rows), "")
-
-
-def _call_forms(value: object, member: str) -> Iterator[str]:
-    """Yields the current parameters of a definition, and then those that objstore/compatibility adds."""
-    module, name = getattr(value, "__module__", ""), getattr(value, "__name__", "")
-    target = _replacement(value, member or "__new__") or member
-    if ":" in target:
-        function = pkgutil.resolve_name(target)
-        yield python_api.signature_text(function, skipped=1) if callable(function) else ""
-        return
-    if not callable(value):
-        yield ""
-        return
-    current = python_api.method_parameters(value, target) if target else python_api.parameters(value)
-    yield current
-    qualified = f"{name}.{target}".rstrip(".")
-    if row := CALLS.get(module, {}).get(qualified):
-        adapted = python_api.signature_text(importer.adapter(row), skipped=1 + isinstance(value, type))
-        if "*args" not in adapted:  # Such an adapter only passes its arguments on.
-            yield adapted
-    if position := NEXT_PART_POWER.get(module, {}).get(qualified):
-        words = current.strip("()").split(", ")
-        yield ", ".join([*words[:position], "next_part_power=", *words[position:]])
-    if released := ARGUMENTS.get(module, {}).get(qualified):
-        yield ", ".join(f"{word.partition('.')[0]}=" for word in released.split())
-    for old, new in FIELDS.get(module, {}).items():
-        if old.partition(".")[0] == qualified:
-            current = re.sub(rf"\b{new}\b", old.partition(".")[2], current)
-            yield current

@@ -23,7 +23,6 @@ STORE, PROJECT, FILTER, FILTER_SECTION, WATCHER, WATCHER_SECTIONS = BLOCKS
 
 
 def test_every_listed_name_is_a_current_one():
-    """Warnings are errors here, so a deprecated name fails."""
     names = python_promises.documented()
     assert len(names) > 90
     for module, name in names:

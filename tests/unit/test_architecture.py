@@ -24,7 +24,7 @@ LAYERS = (
     ("middleware", "s3"),
     ("admin",),
     ("node",),
-    ("cli", "console", "compatibility"),
+    ("cli", "console"),
 )
 LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in packages}
 
@@ -105,7 +105,7 @@ def test_only_the_node_and_its_tools_import_the_proxy():
         for path in MODULES
         if any(name.startswith("objstore.proxy") for name in imports(path))
     }
-    assert importers <= {"proxy", "admin", "node", "cli", "console", "compatibility"}
+    assert importers <= {"proxy", "admin", "node", "cli", "console"}
 
 
 def test_fenced_libraries_have_one_importer():
@@ -134,17 +134,14 @@ FILE_LAYOUT = re.compile(r"hashes\.(pkl|invalid|\*)|^\S*\.(data|meta|ts)$|^objec
 
 
 def test_only_the_tables_of_engines_import_an_engine():
-    """compatibility/ is exempt, because it keeps released functions that take or return a particular engine.
-
-    The packed engine leaves large objects to the file engine.
-    """
+    """The packed engine leaves large objects to the file engine."""
     importers = {
         relative(path)
         for path in MODULES
         for name in imports(path)
         for engine in ("files", "packed", "memory")
         if f"{name}.".startswith(f"objstore.storage.{engine}.")
-        if not relative(path).startswith((f"storage/{engine}/", "storage/packed/", "compatibility/"))
+        if not relative(path).startswith((f"storage/{engine}/", "storage/packed/"))
     }
     assert importers == {"storage/engines.py", "storage/inspection.py"}, "use storage/engine.py"
 
@@ -153,7 +150,7 @@ def test_no_module_outside_storage_spells_the_names_of_the_file_engine():
     spelled = {
         (relative(path), node.value)
         for path in MODULES
-        if not relative(path).startswith(("storage/", "compatibility/", "admin/importing/drives/"))
+        if not relative(path).startswith(("storage/", "admin/importing/drives/"))
         if re.search(r"""hashes\.[pi*]|\.(data|meta|ts)["']|objects\S*/\*|\.lock-""", path.read_text())
         for node in ast.walk(tree_of(path))
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and "\n" not in node.value

@@ -1,19 +1,13 @@
 """The handlers reach objects only through the reader and the writer of their policy's type."""
 
-import hashlib
 from dataclasses import replace
 
 import pytest
 
 from objstore.core.policy import PACKED_BYTES_MAX
-from objstore.http.wsgi.subrequest import IteratorInput
-from objstore.peers.exchange import BackendRequest
 from objstore.proxy.policy_types.replicated_reader import ReplicatedReader
 from objstore.proxy.policy_types.replicated_writer import ReplicatedWriter
 from objstore.proxy.policy_types.table import POLICY_TYPES, PolicyType
-from objstore.proxy.write.update_targets import plan_without_targets
-from objstore.proxy.write.upload import new_boundary
-from objstore.wire.object_put import Framing
 
 OBJECT = "/v1/AUTH_a/other/o"
 
@@ -64,22 +58,3 @@ def test_every_object_request_goes_through_the_type_of_its_policy(proxy, calls):
     assert proxy.app.infos.object({}, "AUTH_a", "other", "o").status == 200
     assert proxy.delete(OBJECT).status == 204
     assert calls == ["head", "put", "upload", "post", "read", "head", "delete"]
-
-
-def test_the_methods_of_earlier_releases_still_work(proxy):
-    services = proxy.app._services
-    place = services.object_place(0, "AUTH_a", "plain", "old")
-
-    def request(method, *headers):
-        common = [("Host", "localhost"), ("X-Timestamp", services.clock.now().internal), ("Content-Type", "text/x")]
-        return BackendRequest(method, place.path, [*common, *headers])
-
-    boundary, no_body = new_boundary(), ("Content-Length", "0")
-    with pytest.warns(DeprecationWarning):
-        upload = services.upload(place, plan_without_targets(request("PUT", *Framing(boundary, 1).headers())), boundary)
-        assert upload.relay(IteratorInput([b"x"]), 1, 1) and upload.finish({}) == 201
-        assert services.write_object(place, plan_without_targets(request("POST", no_body))).status == 202
-        winner = services.read_object(place, request("HEAD"), is_agreed=True).winner
-        assert hashlib.md5(b"x").hexdigest() in winner.head.headers["etag"]
-        winner.discard()
-        assert services.delete(place, plan_without_targets(request("DELETE", no_body))).status == 204

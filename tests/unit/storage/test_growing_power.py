@@ -235,17 +235,6 @@ def test_a_full_drive_keeps_its_power_and_its_objects(start):
         start(3, Full()).placement("sda", 0)
 
 
-def test_the_released_parameter_still_makes_a_second_link(tmp_path):
-    engine, at = process(tmp_path, "files", None), address(MOVING, 2)
-    with pytest.deprecated_call():
-        with engine.create(at, 1) as writer:
-            writer.write(b"x")
-            writer.commit(ts(NOW), {"etag": "x"}, next_part_power=3)
-        assert read(engine, address(MOVING, 3)) == b"x"
-        engine.delete(at, ts(NOW + 1), next_part_power=3)
-    assert read(engine, address(MOVING, 3)) == ts(NOW + 1)
-
-
 def test_inspection_numbers_packed_partitions_by_the_new_power(tmp_path):
     for name in NAMES:
         put(process(tmp_path, "packed", 2), address(name, 2), b"x", NOW)

@@ -720,14 +720,6 @@ def test_a_completion_that_fails_after_its_object_is_stored_can_be_repeated(s3, 
     assert s3.request("GET", f"/{bucket}", "uploads").texts("UploadId") == []
 
 
-def test_a_filter_of_an_earlier_release_still_reaches_the_hidden_container(s3, bucket, upload):
-    upload.put(1, b"xxxx")
-    with pytest.deprecated_call():
-        from objstore.http.environ import HIDDEN, Hidden
-    found = s3.swift.get(f"{ACCOUNT}/{bucket}/k", environ={HIDDEN: Hidden(part_name(upload.id, 1))})
-    assert found.body == b"xxxx"
-
-
 @pytest.mark.long
 def test_each_step_passes_the_outer_filters_once_for_its_reads_and_once_for_each_body(s3, bucket, monkeypatch):
     passes, call = [], Slo.__call__
