@@ -133,6 +133,7 @@ GROUPS = {
         Command(
             "engine", "cluster.engine", "show the storage engine of each policy, or convert the cluster to another"
         ),
+        Command("confirm-time", "cluster.confirm_time", "accept a clock that has jumped, so that expiry resumes"),
         Command("traffic", "cluster.traffic", "show or change the authentication and encryption between servers"),
     ),
     "Copies and recovery": (
@@ -147,8 +148,8 @@ GROUPS = {
 """The commands by task, in the order in which they are shown."""
 BY_NAME = {command.name: command for commands in GROUPS.values() for command in commands}
 CHANGING = (
-    "config", "drive", "engine", "limit", "node", "node address", "policy", "recovery-key", "ring", "site", "traffic",
-    "user",
+    "config", "confirm-time", "drive", "engine", "limit", "node", "node address", "policy", "recovery-key", "ring",
+    "site", "traffic", "user",
 )  # fmt: skip
 """The commands that may change the files in DIR/etc (changing.py)."""
 

@@ -29,7 +29,7 @@ from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.daemon.pass_ import FAILURES, PassReport, PassScope
 from objstore.daemon.worker_share import WorkerShare
-from objstore.node.daemons import DaemonPlan, plans, role_of, runner, serve, shares
+from objstore.node.daemons import DaemonPlan, plans, role_of, run_once, serve, shares
 from objstore.node.serve import open_log, priority_of
 from objstore.runtime import green
 from objstore.runtime.process import current
@@ -129,7 +129,7 @@ def _once(name: str, read: Callable[[], DaemonPlan], scope: PassScope, terminal:
 
 def _pass(plan: DaemonPlan, scope: PassScope, share: WorkerShare | None) -> PassReport:
     green.patch_sockets()
-    return runner(plan, share).run_once(scope)
+    return run_once(plan, scope, share)
 
 
 def _reported_pass(plan: DaemonPlan, scope: PassScope, share: WorkerShare | None) -> dict[str, Any]:

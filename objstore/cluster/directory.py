@@ -11,6 +11,7 @@
     DIR/log/<role>-<node>.log             logs, rotated by size
     DIR/log/changes.log                   the journal of administrative changes (admin/journal.py)
     DIR/cache/<node>/*.recon              the daemons' reports of their passes
+    DIR/cache/confirmed-time              the last confirmed time (cluster/local/time_record.py)
     DIR/cache/requests.day                the proxy's request statistics for the last 24 hours
     DIR/cache/usage.db                    the proxy's requests by user and bucket (db/usage_ledger.py)
     DIR/cache/records/                    the recent records of requests and commands (0700)

@@ -17,8 +17,9 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from objstore.core.usage import DAYS_KEPT, OTHER, UsageCounts
+from objstore.core.usage import DAYS_KEPT, OTHER, UsageCounts, day_of
 from objstore.db.connection import connect, is_corrupt, is_read_failure, retry_while_busy
+from objstore.runtime.confirmed_time import confirmed_s
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.sql import Connection
 
@@ -61,7 +62,8 @@ class UsageLedger:
                     values = [(day, kind, place, *counts[name]) for name, place in places.items()]
                     connection.executemany(_INSERT.format("totals"), values)
                     connection.executemany(_INSERT.format("days"), values)
-                connection.execute("DELETE FROM days WHERE day < ?", (day - DAYS_KEPT,))
+                today = day_of(confirmed_s(day * 86_400))
+                connection.execute("DELETE FROM days WHERE day < ?", (today - DAYS_KEPT,))
                 connection.execute("COMMIT")
 
         self._path.parent.mkdir(exist_ok=True)

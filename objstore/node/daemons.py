@@ -24,12 +24,13 @@ from objstore.config.report import daemon_settings
 from objstore.config.server import ROLE_PORTS, ServerSettings
 from objstore.daemon.activity import NodeActivity
 from objstore.daemon.context import DaemonContext
-from objstore.daemon.pass_ import EVERYTHING, PassScope
+from objstore.daemon.pass_ import EVERYTHING, PassReport, PassScope
 from objstore.daemon.runner import Runner, Schedule
 from objstore.daemon.settings import DaemonSettings, kind_of
 from objstore.daemon.worker_share import WorkerShare, devices_of
 from objstore.http.client.peer_identity import calling_as, current_identity
 from objstore.middleware.monitoring.statsd import sender_of
+from objstore.node import time_keeper
 from objstore.node.assembly import internal_pipeline, user_pipeline
 from objstore.node.serve import open_log, priority_of
 from objstore.node.watchdog import spawn_watchdog
@@ -174,6 +175,8 @@ def serve(
         for problem in refused:
             _log.warning("%s", problem)
     green.patch_sockets()
+    recon_cache, _, swift_dir = _watched_places(wanted[0])
+    time_keeper.start(swift_dir, recon_cache)
     runners = [runner(plan, share) for plan in wanted]
     activity_in = cache(_activity)
     activities = [activity_in(*_watched_places(plan)) for plan in wanted]
@@ -188,7 +191,15 @@ def serve(
         stop.join()
     for task in (*tasks, *([watchdog] if watchdog else [])):
         task.kill()
+    time_keeper.stop()
     _log.info("stopped node=%s", worker.program.node)
+
+
+def run_once(plan: DaemonPlan, scope: PassScope, share: WorkerShare | None) -> PassReport:
+    """Runs one pass. Raises CannotStart."""
+    recon_cache, _, swift_dir = _watched_places(plan)
+    with time_keeper.following(swift_dir, recon_cache):
+        return runner(plan, share).run_once(scope)
 
 
 def _watched_places(plan: DaemonPlan) -> tuple[Path, Path, Path]:

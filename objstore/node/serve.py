@@ -38,7 +38,7 @@ from objstore.middleware.monitoring.node_metrics import NodeMetrics, StorageMetr
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.middleware.monitoring.request_metrics import RequestMetrics
 from objstore.middleware.monitoring.statsd import sender_of
-from objstore.node import certificates
+from objstore.node import certificates, time_keeper
 from objstore.node.activity import ProxyActivity
 from objstore.node.admission import admission_of
 from objstore.node.assembly import build
@@ -147,6 +147,8 @@ def serve(
         for problem in refused:
             _log.warning("%s", problem)
     green.patch_sockets()
+    if server.role != "console":
+        time_keeper.start(server.swift_dir, _recon_cache(server))
     DRIVES.configure(server.settings.drive_timeout, _recon_cache(server))
     counts, stop = request_counts.begin(server.role, server.node), green.Future()
     feed = request_feed.begin() if server.role == "proxy-server" else None
@@ -206,6 +208,7 @@ def serve(
     if activity is not None:
         activity.stop()
     shutdown.run(shutdown_hooks)
+    time_keeper.stop()
     counts.count()
     if history is not None:
         _add(history, counts, is_end=True)

@@ -45,7 +45,7 @@ from objstore.object_access.order import AsNewVersion, Committing, Exactly, Orde
 from objstore.object_access.request import ObjectRequest, version_of
 from objstore.object_access.subrequests import internal_environ, list_rows, path_of
 from objstore.object_access.terms import NO_TERMS, Check, WriteTerms, as_read, chained
-from objstore.runtime.clock import Clock
+from objstore.runtime.clock import Clock, DatingClock
 from objstore.storage.metadata_merge import S3_ATTRIBUTES
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import ON_QUORUM
@@ -157,7 +157,7 @@ class ObjectStore:
 
     def __init__(self, app: WSGIApp, clock: Clock, page_rows: int = 0) -> None:
         self.app = app
-        self.clock = clock
+        self.clock: Clock = DatingClock(clock)
         self.page_rows = page_rows
 
     def forward(self, environ: Environ) -> SubResponse:

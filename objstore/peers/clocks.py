@@ -7,6 +7,7 @@ node checks it. Every response has a Date header in whole seconds. Servers that 
 from __future__ import annotations
 
 import calendar
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from email.utils import parsedate
 from statistics import median
@@ -16,6 +17,9 @@ from objstore.core.errors import ClocksUnavailable
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.runtime.confirmed_time import STEP_MAX_S, confirmed_s
+from objstore.runtime.disk.change_tokens import boot_id
+from objstore.wire.clock import UNCONFIRMED_CLOCK
 
 ASKED_AT_MOST = 16
 TOLERANCE_S = 2.0
@@ -30,23 +34,44 @@ def seconds_ahead(client: NodeClient, nodes: Iterable[ReplicaLocation], now_s: C
     nodes: The drives of a ring. One drive is queried on each of at most ASKED_AT_MOST servers.
     now_s: The local clock, in Unix seconds.
     """
-    queried = list({node.replication_address: node for node in nodes}.values())[:ASKED_AT_MOST]
-
-    def lead_over(node: ReplicaLocation) -> float | None:
-        """Compares the clocks as soon as this server has responded, so that the wait for others does not count."""
-        (response,) = client.request_all([node], "OPTIONS", "/0")
-        remote_s = _date_s(response.headers) if isinstance(response, Reply) else None
-        return None if remote_s is None else now_s() - remote_s
-
-    leads = [lead for lead in bounded_map(ASKED_AT_MOST, lead_over, queried) if lead is not None]
+    leads = [lead for lead, _ in _leads(client, {node.replication_address: node for node in nodes}.values(), now_s)]
     lead = median(leads) if leads else 0.0
     return lead if lead > TOLERANCE_S else 0.0
+
+
+def is_confirmed_by_peers(client: NodeClient, nodes: Iterable[ReplicaLocation]) -> bool:
+    """Returns whether another machine, and at least half of those that respond, have the time of the wall clock.
+
+    Containers of one host share its clock, so they count only if their own time is confirmed.
+    """
+    votes = [
+        abs(lead) <= STEP_MAX_S
+        for lead, reply in _leads(client, {node.replication_address[0]: node for node in nodes}.values(), time.time)
+        if reply.is_success and reply.headers.get(UNCONFIRMED_CLOCK) != str(boot_id())
+    ]
+    return any(votes) and 2 * sum(votes) >= len(votes)
+
+
+def _leads(
+    client: NodeClient, nodes: Iterable[ReplicaLocation], now_s: Callable[[], float]
+) -> list[tuple[float, Reply]]:
+    """Returns the local clock's lead over each server that responds, and its response."""
+
+    def lead_over(node: ReplicaLocation) -> tuple[float, Reply] | None:
+        """Compares the clocks as soon as this server has responded, so that the wait for others does not count."""
+        (response,) = client.request_all([node], "OPTIONS", "/0")
+        if not isinstance(response, Reply) or (remote_s := _date_s(response.headers)) is None:
+            return None
+        return now_s() - remote_s, response
+
+    return list(filter(None, bounded_map(ASKED_AT_MOST, lead_over, list(nodes)[:ASKED_AT_MOST])))
 
 
 def agreed_time(primaries: Sequence[ReplicaLocation], responses: Mapping[int, Mapping[str, str]]) -> float:
     """Returns the latest time that a majority of the primaries, and a majority of their machines, have reached.
 
-    One machine's clock therefore cannot advance the result, unless that machine has all replicas.
+    One machine's clock therefore cannot advance the result, unless that machine has all replicas. For that case, the
+    result is no later than the confirmed time.
 
     responses: The headers of the primaries that have responded, by drive ID.
 
@@ -58,7 +83,7 @@ def agreed_time(primaries: Sequence[ReplicaLocation], responses: Mapping[int, Ma
     for count, (date_s, host) in enumerate(known, 1):
         machines.add(host)
         if count >= majority(len(primaries)) and len(machines) >= majority(machine_count):
-            return date_s
+            return confirmed_s(date_s)
     raise ClocksUnavailable(
         f"Only {len(known)} of {len(primaries)} replicas, on {len(machines)} of {machine_count} machines, have "
         "reported their time, so the end of the retention cannot be confirmed. Try again."

@@ -6,6 +6,7 @@ import time
 from typing import Protocol
 
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.runtime import confirmed_time
 
 
 class Clock(Protocol):
@@ -23,15 +24,32 @@ class SystemClock:
     monotonic = staticmethod(time.monotonic)
 
 
-class UniqueTimestampClock:
-    """The clock from which one process takes the timestamps of writes.
-
-    Successive timestamps are strictly increasing, however fast they are requested. The exception is a system clock that
-    is set back by a second or more: it is assumed to have been wrong before, and this clock follows it.
-    """
+class DatingClock:
+    """A clock for the dates of writes. It follows a large step back only once that is confirmed (confirmed_time.py),
+    because a backdated object would be deleted early, and its lock would be short."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
+
+    def now(self) -> Timestamp:
+        now = self._clock.now()
+        if now.ticks < confirmed_time.earliest_s * TICKS_PER_SECOND and (confirmed := confirmed_time.present()):
+            return Timestamp.from_seconds(confirmed.time_s)
+        return now
+
+    def monotonic(self) -> float:
+        return self._clock.monotonic()
+
+
+class UniqueTimestampClock:
+    """The clock from which one process takes the timestamps of writes.
+
+    Successive timestamps are strictly increasing, however fast they are requested. The exception is a step back of a
+    second or more that DatingClock follows: the system clock is assumed to have been wrong before.
+    """
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = DatingClock(clock)
         self._last_ticks = 0
         self.monotonic = clock.monotonic
 

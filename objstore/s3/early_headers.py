@@ -14,7 +14,7 @@ from objstore.core.imported_ids import shown_in
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import CHOSEN_ID
 from objstore.object_access.store import proposed_id
-from objstore.runtime.clock import SystemClock
+from objstore.runtime.clock import DatingClock, SystemClock
 from objstore.s3 import encryption
 from objstore.s3.call import VERSION_ID, S3Call
 from objstore.s3.expiration import expiration_of_read
@@ -34,7 +34,7 @@ def announce_object(
 
     def headers() -> dict[str, str]:
         info, found = call.bucket_info, _common_headers(call, stored, source)
-        at = proposed_id(call.environ, SystemClock())
+        at = proposed_id(call.environ, DatingClock(SystemClock()))
         if info.keeps_versions and not info.has_legacy_versions and (chosen or ORIGINAL_TIME_KEY not in call.environ):
             chosen[:] = [at]
             found["x-amz-version-id"] = at.normal

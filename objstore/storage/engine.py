@@ -20,6 +20,7 @@ from typing import Protocol, Self, runtime_checkable
 from objstore.core.part_power import PowerState
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc_text, parse_crc
+from objstore.runtime.confirmed_time import confirmed_s
 from objstore.storage.address import ObjectAddress
 from objstore.storage.block_checksums import ChecksumStore
 from objstore.storage.body import StoredBody, VolatileBody
@@ -138,7 +139,7 @@ class StoredObject:
 
     def is_expired(self, now: Timestamp) -> bool:
         delete_at_s = self.delete_at_s
-        return delete_at_s is not None and delete_at_s <= now.seconds
+        return delete_at_s is not None and delete_at_s <= confirmed_s(now.seconds)
 
     def close(self) -> None:
         self.body.close()

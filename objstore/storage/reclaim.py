@@ -1,4 +1,4 @@
-"""The pure rules for reclaiming tombstones and POSTs without data, which every engine applies.
+"""The rules for reclaiming tombstones and POSTs without data, which every engine applies.
 
 A tombstone is reclaimed when it has reached the reclaim age, but it ages only while every drive is replicated. The
 horizon is the time up to which that is known (replication/horizon.py). Deletions in databases follow the same rule.
@@ -10,6 +10,7 @@ import math
 from typing import NamedTuple
 
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.runtime.confirmed_time import confirmed_s
 from objstore.storage.resolve import LiveSet, ObjectFile
 
 RECLAIM_AGE_S = 604_800.0
@@ -26,6 +27,7 @@ def settling_s(reclaim_age_s: float) -> float:
 
 def retention_s(reclaim_age_s: float, now: Timestamp, horizon_s: float) -> float:
     """Returns the age up to which deletions are kept: the reclaim age, plus the horizon's overdue time."""
+    horizon_s = min(horizon_s, confirmed_s(now.seconds))
     return reclaim_age_s + max(0.0, now.seconds - horizon_s - _SETTLINGS_BEHIND * settling_s(reclaim_age_s))
 
 

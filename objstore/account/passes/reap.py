@@ -49,6 +49,7 @@ from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.confirmed_time import confirmed_s
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.wire.account_update import OVERRIDE_DELETED
@@ -148,7 +149,7 @@ class AccountReaper:
         found = deleted_account(location)
         if found is None:
             return
-        overdue_s = self.clock.now().seconds - found.since.seconds - self.delay_s
+        overdue_s = confirmed_s(self.clock.now().seconds) - found.since.seconds - self.delay_s
         if overdue_s < 0:
             return
         for container, count in containers_of(location):

@@ -52,6 +52,7 @@ from objstore.object_layer.uploads import COMMIT_S_MAX, StoredUpload, UploadCont
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
+from objstore.runtime.confirmed_time import confirmed_s
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.net.interfaces import local_addresses
 
@@ -148,7 +149,7 @@ class AccountUploadReaper:
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
         """Returns the times of the orphans, for the next process. `objstore status` shows the counts."""
-        return {ORPHANS_KEY: self.orphans.current(self.clock.now().seconds)}
+        return {ORPHANS_KEY: self.orphans.current(self._now_s())}
 
     def _reap(self, job: ReapUploads, counts: Counter[str]) -> None:
         """Cleans the hidden container of one bucket. Raises StoreUnavailable."""
@@ -185,9 +186,12 @@ class AccountUploadReaper:
                     self._markers[job.key] = row["name"]
         return known
 
+    def _now_s(self) -> float:
+        return confirmed_s(self.clock.now().seconds)
+
     def _is_due(self, state: UploadState, upload: str) -> bool:
         """Returns whether an upload is old enough to be a leftover."""
-        age_s = self.clock.now().seconds - start_time_of(upload).seconds
+        age_s = self._now_s() - start_time_of(upload).seconds
         return age_s > MIN_AGE_S if state is UploadState.DONE else 0 < self.abandoned_s < age_s
 
     def _reap_parts(
@@ -210,7 +214,7 @@ class AccountUploadReaper:
     def _may_be_committed(self, upload: StoredUpload) -> bool:
         """Returns whether a request that an abort or another completion has overtaken may still store the object."""
         began = upload.commit_time()
-        return began is not None and self.clock.now().seconds - began.seconds < COMMIT_S_MAX
+        return began is not None and self._now_s() - began.seconds < COMMIT_S_MAX
 
     def _end(self, turn: _Turn, upload: StoredUpload, state: UploadState | None, counts: Counter[str]) -> None:
         """`state` is that of the upload's record in the listing, or None if it has none."""
@@ -233,7 +237,7 @@ class AccountUploadReaper:
                 raise StoreUnavailable("The parts are older than their bucket, whose first database may be lost.")
             result = "orphaned"  # `objstore check --repair` reads all drives, and so can also remove unlisted ones.
             if why is Unused.INFERRED:
-                return self.orphans.has_waited(upload.id, self.clock.now().seconds)
+                return self.orphans.has_waited(upload.id, self._now_s())
             return why is Unused.RECORDED
 
         if upload.release(is_due):

@@ -16,8 +16,11 @@ from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.http.wsgi.write_channel import Commit, Lanes
+from objstore.runtime import confirmed_time
+from objstore.runtime.disk.change_tokens import boot_id
 from objstore.runtime.disk.errors import disk_errors
 from objstore.wire import staging, write_batches
+from objstore.wire.clock import UNCONFIRMED_CLOCK
 from objstore.wire.consistency.times import CONSISTENCY, STRONG, TIMES
 from objstore.wire.object_lock import ENFORCES_LOCKS, KEEPS_SNAPSHOTS
 from objstore.wire.stubs import KNOWS_STUBS
@@ -108,4 +111,6 @@ class BackendApp:
     def _options(self, request: Request) -> Response:
         features = dict.fromkeys((ENFORCES_LOCKS, KEEPS_SNAPSHOTS, KNOWS_STUBS), "yes")
         own = {CONSISTENCY: STRONG, **features} if TIMES in self._handlers else {}
+        if confirmed_time.is_suspended():
+            own[UNCONFIRMED_CLOCK] = str(boot_id())
         return plain(HTTPStatus.OK, headers={"allow": self._allow, "server": self._server, **own})

@@ -41,6 +41,7 @@ from objstore.peers.queue_rows import direct_client
 from objstore.peers.shard_lookup import ShardLookup, ShardsUnknown
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
+from objstore.runtime.confirmed_time import confirmed_s
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
@@ -97,10 +98,10 @@ class DarkData:
 
     def start(self, mode: str) -> None:
         self._counts.clear()
-        self._orphans.current(self._context.clock.now().seconds)
+        self._orphans.current(confirmed_s(self._context.clock.now().seconds))
 
     def see(self, seen: SeenObject) -> str:
-        age_s = self._context.clock.now().seconds - seen.timestamp.seconds
+        age_s = confirmed_s(self._context.clock.now().seconds) - seen.timestamp.seconds
         if age_s < self._settings.grace_age:
             self._counts["young"] += 1
             return KEEP
@@ -122,7 +123,7 @@ class DarkData:
         self._counts["dark"] += 1
         action = self._settings.action
         if action != "log":
-            if self._orphans.has_waited(orphan, self._context.clock.now().seconds):
+            if self._orphans.has_waited(orphan, confirmed_s(self._context.clock.now().seconds)):
                 self._orphans.forget(orphan)
             else:
                 action = "wait"

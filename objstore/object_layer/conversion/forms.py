@@ -23,6 +23,7 @@ from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.order import Exactly
 from objstore.object_access.store import NameState, WriteResult, Written, is_gone, written_time
 from objstore.object_access.terms import WriteTerms
+from objstore.runtime.confirmed_time import confirmed_s
 from objstore.wire.object_read import OPEN_EXPIRED
 
 _CIPHERTEXT = "x-object-sysmeta-crypto-body-meta"
@@ -116,7 +117,7 @@ class FormWriter(NamedTuple):
         return digest.hexdigest()
 
     def has_expired(self, found: NameState) -> bool:
-        return int(found.headers.get("x-delete-at") or 1 << 40) <= self.store.clock.now().seconds
+        return int(found.headers.get("x-delete-at") or 1 << 40) <= confirmed_s(self.store.clock.now().seconds)
 
     def set_flag(self, key: ClientPath, flag: str) -> None:
         if flag not in self.store.info(key).sysmeta:

@@ -29,6 +29,7 @@ from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.listing_witness import RowsUnavailable, listed_entries
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.services import Services, uses_replication
+from objstore.runtime.confirmed_time import confirmed_s
 from objstore.wire.entries import KEY_HEAD, KeyHead
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 
@@ -66,7 +67,7 @@ class LatestRead(NamedTuple):
 
 def has_expired(headers: dict[str, str], now: Timestamp) -> bool:
     text = headers.get("x-delete-at", "")
-    return text.isascii() and text.isdigit() and int(text) <= now.seconds
+    return text.isascii() and text.isdigit() and int(text) <= confirmed_s(now.seconds)
 
 
 def _is_above(name: str, position: Position) -> bool:

@@ -1,13 +1,17 @@
 """peers/clocks.py: detecting from the peers' Date headers that the local clock is ahead."""
 
+import time
 from email.utils import formatdate
+from types import SimpleNamespace
 
 import pytest
 
-from objstore.peers.clocks import seconds_ahead
+from objstore.peers.clocks import is_confirmed_by_peers, seconds_ahead
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.ring.model import Device, ReplicaLocation
+from objstore.runtime.disk.change_tokens import boot_id
+from objstore.wire.clock import UNCONFIRMED_CLOCK
 from tests.support.clock import SimClock
 
 NOW = 1_800_000_000.0
@@ -80,3 +84,30 @@ def test_one_device_of_each_server_is_asked_and_not_of_endlessly_many():
     nodes.asked.clear()
     seconds_ahead(nodes, nodes.nodes, lambda: NOW)
     assert len(nodes.asked) == 16
+
+
+@pytest.mark.parametrize(
+    ("peers", "is_confirmed"),
+    [
+        ([], False),
+        ([(0, "own")], False),
+        ([(0, "own"), (0, "own")], False),
+        ([(0, "own"), (0, "")], True),
+        ([(0, "other")], True),
+        ([(-3600, ""), (-3600, "")], False),
+        ([(0, "other"), (-3600, ""), (-3600, "")], False),
+        ([(0, ""), (-3600, "")], True),
+    ],
+)
+def test_only_independent_clocks_confirm_the_time(peers, is_confirmed):
+    """Each peer has an offset, and the kernel that it names if its own time is not confirmed."""
+    kernels = {"own": {UNCONFIRMED_CLOCK: str(boot_id())}, "other": {UNCONFIRMED_CLOCK: str(boot_id() + 1)}, "": {}}
+    nodes = [
+        ReplicaLocation(Device(n, 1, 1, f"127.0.0.{n}", 1, f"127.0.0.{n}", 1, "d1", 1.0)) for n in range(len(peers))
+    ]
+
+    def request_all(asked, method, path):
+        offset_s, kernel = peers[asked[0].id]
+        return [Reply(asked[0], 200, {"date": formatdate(time.time() + offset_s, usegmt=True), **kernels[kernel]})]
+
+    assert is_confirmed_by_peers(SimpleNamespace(request_all=request_all), nodes) == is_confirmed

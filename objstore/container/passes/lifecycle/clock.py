@@ -9,10 +9,14 @@ from objstore.peers.clocks import seconds_ahead
 from objstore.peers.node_client import NodeClient
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
+from objstore.runtime.confirmed_time import confirmed_s
 
 
 class CorrectedClock:
-    """A Clock that subtracts the lead which the local clock had over the servers at the last measure_s()."""
+    """A Clock that subtracts the lead which the local clock had over the servers at the last measure_s().
+
+    It is never ahead of the confirmed time.
+    """
 
     def __init__(self, local: Clock, client: NodeClient, nodes: Callable[[], Iterable[ReplicaLocation]]) -> None:
         self._local = local
@@ -26,7 +30,7 @@ class CorrectedClock:
         return self.now().seconds
 
     def now(self) -> Timestamp:
-        return Timestamp.from_seconds(self._local.now().seconds - self._lead_s)
+        return Timestamp.from_seconds(confirmed_s(self._local.now().seconds - self._lead_s))
 
     def monotonic(self) -> float:
         return self._local.monotonic()

@@ -51,6 +51,7 @@ from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
+from objstore.runtime import confirmed_time
 from objstore.runtime.clock import Clock
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.wire.request import OF_A_DAEMON
@@ -130,6 +131,10 @@ class ContainerLifecycle:
         if job.bucket.startswith(SNAPSHOTS_PREFIX):
             return self._maintain_snapshots(job)
         counts: Counter[str] = Counter()
+        if confirmed_time.is_suspended():  # Its tombstones could not be dated.
+            self._running.pop(job, None)
+            self._sweeps.pop(job, None)
+            return counts
         try:
             if job.account == BODIES_ACCOUNT:
                 self._sweep(job, counts)
@@ -148,6 +153,8 @@ class ContainerLifecycle:
 
     def next_due_s(self, report: PassReport) -> float:
         """Returns the time of the next change that a schedule of snapshots requires, or else of the next day."""
+        if confirmed_time.is_suspended():
+            return 0.0
         day_s = self.settings.day_seconds
         return min([(report.started_s // day_s + 1) * day_s, *(each.due_s for each in self._upkeep.values())])
 

@@ -61,6 +61,7 @@ from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.confirmed_time import confirmed_s
 from objstore.wire.container_info import decode
 from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import POLICY_INDEX
@@ -314,7 +315,7 @@ class ContainerReconciler:
         return ReconcileStep.DROP if self._age_s(entry) > self._settings.reclaim_age else ReconcileStep.LATER
 
     def _age_s(self, entry: MisplacedEntry) -> float:
-        return self._clock.now().seconds - entry.recorded_at.seconds
+        return confirmed_s(self._clock.now().seconds) - entry.recorded_at.seconds
 
 
 @reads(ContainerReconcilerSettings)

@@ -67,7 +67,7 @@ from objstore.peers.record_deletes import RecordDeletes
 from objstore.peers.shard_lookup import ShardLookup
 from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
-from objstore.runtime import green
+from objstore.runtime import confirmed_time, green
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import part_holds
@@ -176,7 +176,7 @@ class ObjectExpirer:
         self._containers = None
         self._homes, self._sharded = {}, set()
         self._held.forget_listing()
-        if self._settings.dequeue_from_legacy:
+        if self._settings.dequeue_from_legacy and not confirmed_time.is_suspended():
             for number in range(SLICES):
                 yield ExpireJob(f"{self._account}/{number:02d}", "", number)
 
@@ -200,6 +200,8 @@ class ObjectExpirer:
 
     def next_due_s(self, report: PassReport) -> float:
         """Returns the time of the first entry. The containers of later days are left to the pass at their midnight."""
+        if confirmed_time.is_suspended():
+            return 0.0
         times = [math.inf]
         try:
             for container in self._containers or ():
@@ -240,9 +242,9 @@ class ObjectExpirer:
     def _now_s(self) -> float:
         """Returns the Unix time that decides what is due.
 
-        It is never ahead of the other nodes' clocks, because an object that is deleted too early is lost.
+        It is never ahead of the confirmed time or of the other nodes' clocks, because an early deletion is a loss.
         """
-        return self._clock.now().seconds - self._lead_s
+        return confirmed_time.confirmed_s(self._clock.now().seconds - self._lead_s)
 
     def _process_container(self, container: str, rank: int, counts: Counter[str]) -> None:
         """Processes the due entries of one container. Raises ListingFailed.

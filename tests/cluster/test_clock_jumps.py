@@ -1,0 +1,176 @@
+"""A jump of the wall clock deletes nothing and ends no lock, until its time is confirmed."""
+
+import json
+import os
+import struct
+import time
+from pathlib import Path
+
+import pytest
+
+from objstore.cluster.local.time_record import TimeRecord
+from tests import support
+from tests.s3.client import Client
+from tests.s3.signing import Signer
+from tests.support import lifecycle
+from tests.support.cluster import Cluster, objstore, until
+from tests.support.machines import Machines
+from tests.support.object_lock import WITH_LOCK, lock_configuration
+
+pytestmark = pytest.mark.cluster
+DAY_S = 86_400
+USER, KEY = "ann:user", "the-key-of-ann"
+DAEMONS = {"object-expirer": "object", "container-lifecycle": "container"}
+REAL_TIME = time.time
+
+
+class WallClock:
+    """The clock of the processes that run within `prefix`."""
+
+    def __init__(self, file):
+        file.write_bytes(bytes(8))
+        self._file = file
+        folder = Path(support.__file__).with_name("jumping_clock")
+        self.prefix = ["env", f"CLOCK_OFFSET_FILE={file}", f"PYTHONPATH={folder}"]
+        self.days = 0
+
+    def set(self, days):
+        self.days = days
+        with open(self._file, "r+b") as file:
+            os.pwrite(file.fileno(), struct.pack("q", days * DAY_S), 0)
+
+    def time(self):
+        return REAL_TIME() + self.days * DAY_S
+
+
+class Store:
+    """One machine. Its client has the same clock, so that its signatures stay valid."""
+
+    def __init__(self, cluster, clock):
+        self.cluster, self.clock = cluster, clock
+
+    @property
+    def s3(self):
+        return Client(self.cluster.address, Signer(USER, KEY))
+
+    def swift(self, method, path, body=None, headers=None):
+        return self.cluster.request(method, path, body, headers, user=USER)[0]
+
+    def fill(self):
+        """Stores four things that end after 30 days."""
+        rules = lifecycle.configuration(lifecycle.rule(lifecycle.expire(30), lifecycle.prefix("ruled")))
+        for path, body in (("/logs", b""), ("/logs/ruled", b"1"), ("/logs?lifecycle", rules)):
+            assert self.s3.put(path, body).status == 200
+        assert self.swift("PUT", "/logs/brief", b"2", {"X-Delete-After": str(30 * DAY_S)}) == 201
+        assert self.swift("PUT", "/bin", None, {"X-Versions-Trash-Days": "30"}) == 201
+        self.trashed = self.s3.put("/bin/k", b"3").headers["x-amz-version-id"]
+        assert self.s3.delete("/bin/k").status == 204
+        assert self.s3.put("/locked", headers=WITH_LOCK).status == 200
+        default = lock_configuration("<Mode>COMPLIANCE</Mode><Days>30</Days>")
+        assert self.s3.put("/locked?object-lock", default).status == 200
+        self.locked = self.s3.put("/locked/k", b"4").headers["x-amz-version-id"]
+
+    def statuses(self):
+        return [
+            self.s3.get("/logs/ruled").status,
+            self.s3.get("/logs/brief").status,
+            self.s3.get(f"/bin/k?versionId={self.trashed}").status,
+            self.s3.delete(f"/locked/k?versionId={self.locked}").status,
+        ]
+
+    def assert_kept(self):
+        since_s = self.clock.time()
+
+        def have_passed():
+            (file,) = self.cluster.directory.root.glob("cache/*/daemons.recon")
+            reports = json.loads(file.read_text())
+            return all(0 < reports.get(name, {}).get("started", 0) - since_s < DAY_S for name in DAEMONS)
+
+        until(have_passed, "the daemons have made a pass")
+        assert self.statuses() == [200, 200, 200, 403]
+
+    def assert_ended(self):
+        until(lambda: self.statuses() == [404, 404, 404, 204], "everything has ended")
+
+    def wait_for_lead(self, days):
+        wait_for_lead(self.cluster, days)
+
+
+def wait_for_lead(cluster, days):
+    until(lambda: round(TimeRecord.of(cluster.directory).read().lead_s / DAY_S) == days, "the record has the lead")
+
+
+@pytest.fixture
+def store(tmp_path, monkeypatch):
+    clock = WallClock(tmp_path / "offset")
+    monkeypatch.setattr(time, "time", clock.time)
+    cluster = Cluster(tmp_path / "c", nodes=1, replicas=1, within=clock.prefix, reads_drives=True)
+    cluster.add_user(USER, KEY, ".admin")
+    for name, kind in DAEMONS.items():
+        cluster.configure(name, "interval", 1, kind=kind)
+    with cluster:
+        yield Store(cluster, clock)
+        cluster.assert_no_traceback()
+
+
+def test_a_jump_ahead_takes_effect_only_when_it_is_confirmed(store):
+    store.fill()
+    store.clock.set(365)
+    assert store.statuses() == [200, 200, 200, 403]
+    store.assert_kept()
+    store.wait_for_lead(365)
+    code, output, _ = objstore("confirm-time", store.cluster.directory.root)
+    assert (code, output) == (0, "confirmed the clock, which was 365 days ahead of the last confirmed time\n")
+    store.assert_ended()
+
+
+@pytest.mark.long
+def test_a_corrected_clock_needs_no_command_and_a_restart_confirms_nothing(store):
+    store.fill()
+    store.clock.set(10)
+    store.wait_for_lead(10)
+    store.cluster.stop()
+    store.cluster.start()
+    store.wait_for_lead(10)
+    store.clock.set(0)
+    store.wait_for_lead(0)
+    store.assert_kept()
+
+
+@pytest.mark.long
+def test_what_is_written_while_the_clock_is_behind_keeps_its_whole_life(store):
+    store.clock.set(-365)
+    store.fill()
+    store.clock.set(0)
+    store.wait_for_lead(0)
+    store.assert_kept()
+
+
+@pytest.mark.long
+def test_a_restart_accepts_a_gap_of_two_weeks(store):
+    store.fill()
+    for days, lead_days in ((13, 0), (26, 0), (41, 15)):
+        store.cluster.stop()
+        store.clock.set(days)
+        store.cluster.start()
+        store.wait_for_lead(lead_days)
+    store.assert_kept()
+    assert objstore("confirm-time", store.cluster.directory.root)[0] == 0
+    store.assert_ended()
+
+
+@pytest.mark.long
+def test_a_peer_confirms_the_time_unless_it_has_the_same_unconfirmed_clock(tmp_path):
+    clock = WallClock(tmp_path / "offset")
+    with Machines(tmp_path) as machines:
+        first, second = machines.add(within=clock.prefix), machines.add(within=clock.prefix)
+        machines.wait_for_rings()
+        for machine in machines.all:
+            machine.stop()
+        clock.set(30)
+        for machine in machines.all:
+            machine.start()
+        for machine in machines.all:
+            wait_for_lead(machine, 30)
+        assert objstore("confirm-time", first.directory.root)[0] == 0
+        wait_for_lead(second, 0)
