@@ -4,6 +4,7 @@ Every operation is varied (differential/cases.py), signed in both versions, and 
 difference must be fixed, or listed in differential/known.py. An entry there that explains nothing fails the test too.
 """
 
+import re
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +15,7 @@ from random import Random
 import pytest
 
 from tests.clients.differential.cases import Store, cases_of, malformed_case
-from tests.clients.differential.known import KNOWN
+from tests.clients.differential.known import KNOWN, OK, REPEATED_AS_AT_AWS
 from tests.clients.differential.operations import OPERATIONS
 from tests.s3.minio import KMS_KEY
 from tests.support.cluster import until
@@ -103,6 +104,22 @@ def test_every_difference_from_minio_has_a_reason(stores, version, route):
         *(f"no longer true: {each.reason}" for each in known if not any(each.explains(*d) for d in differences)),
     ]
     assert not problems, "\n".join(problems)
+
+
+def test_a_client_that_has_lost_a_response_can_repeat_its_request(stores):
+    """The second response must be a success or MinIO's, unless AWS documents another."""
+    changes = [name for name, each in OPERATIONS.items() if not each.line.startswith(("GET", "HEAD"))]
+    cases = [case for name in changes for case in cases_of(name) if case.name.endswith((" plain", " present"))]
+
+    def outcomes(clients):
+        store = Store(clients["direct"], clients["direct"], 4)
+        return {case.name: (store.outcome(case), store.outcome(case, is_repeated=True)) for case in cases}
+
+    with ThreadPoolExecutor() as pool:
+        ours, minio = pool.map(outcomes, stores)
+    refused = {name: second for name, (first, second) in ours.items() if re.fullmatch(OK, first) and second != first}
+    unlike = {name: second for name, second in refused.items() if second != minio[name][1]}
+    assert unlike == REPEATED_AS_AT_AWS
 
 
 @pytest.mark.parametrize("version", [4, 2, 0], ids=["v4", "v2", "unsigned"])

@@ -138,13 +138,16 @@ class Store:
         # MinIO executes a DELETE with a subresource that it does not know as DeleteBucket.
         assert direct.put(f"/plain-{number}/kept").status == 200
 
-    def outcome(self, case: Case) -> str:
-        """Returns the status and the error code."""
+    def outcome(self, case: Case, *, is_repeated: bool = False) -> str:
+        """Returns the status and the error code. With `is_repeated`, they are those of the second of two sendings."""
         values = self._prepared(case)
         if case.after:
             _send(self._direct, plain_case(case.after), values, 4)
-        answer = _send(self._client, case, values, self._version)
-        return f"{answer.status} {answer.code}".strip()
+        for _ in range(1 + is_repeated):
+            answer = _send(self._client, case, values, self._version)
+        # DeleteObjects and a slow operation report an error under the status 200.
+        inner = re.search(rb"<Error>.*?<Code>(\w+)", answer.body, re.DOTALL) if answer.status == 200 else None
+        return f"{answer.status} {inner[1].decode() if inner else answer.code}".strip()
 
     def _prepared(self, case: Case) -> dict[str, str]:
         number, body = next(_numbers), CONTENT.encode()

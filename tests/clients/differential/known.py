@@ -110,7 +110,7 @@ KNOWN = (
     Known(
         ".* x-amz-(checksum-(crc32|algorithm)|bucket-object-lock-enabled) unknown"
         "|.* x-amz-object-lock-(mode|retain-until-date) (absent|empty|unknown)"
-        r"|.* \?partNumber unknown|Put\w+Acl x-amz-acl (absent|empty)|DeleteObjects content-md5 absent"
+        r"|.* \?partNumber unknown|Put\w+Acl x-amz-acl (absent|empty)|DeleteObject\w+ content-md5 absent"
         r"|CompleteMultipartUpload \?uploadId (absent|named in another case)",
         "40[05].*",
         "400 .*|500.*",
@@ -162,3 +162,9 @@ KNOWN = (
         "v2",
     ),
 )
+
+REPEATED_AS_AT_AWS = {
+    "AbortMultipartUpload plain": "404 NoSuchUpload",
+    "DeleteObject if-match present": "404 NoSuchKey",
+}
+"""The errors that a repeated request gets although MinIO accepts it. Both tell the client that its target is gone."""

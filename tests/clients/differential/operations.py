@@ -196,6 +196,11 @@ OPERATIONS = {
     "DeleteObjects": Operation(
         "POST /{bucket}?delete", elements(Delete=elements(Object=elements(Key="{key}"))), headers=_MD5
     ),
+    "DeleteObjectVersions": Operation(
+        "POST /{locked}?delete",
+        elements(Delete=elements(Object=elements(Key="{key}", VersionId="{version}"))),
+        headers=_MD5,
+    ),
     "GetObjectAcl": Operation("GET /{locked}/{key}?acl", options=_VERSION),
     "PutObjectAcl": Operation("PUT /{bucket}/{key}?acl", headers={"x-amz-acl": "private"}),
     "PutObjectTagging": Operation("PUT /{locked}/{key}?tagging", _TAGS, headers=_MD5, options=_VERSION),
