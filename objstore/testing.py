@@ -10,7 +10,6 @@ test process, and it stops when that pipe is closed, so it does not outlive a te
 from __future__ import annotations
 
 import configparser
-import fcntl
 import os
 import secrets
 import select
@@ -68,6 +67,8 @@ def temporary_store(
     access_key, secret_key: The owner's keys. They are random by default.
     timeout_s: The time to wait for the store to become ready.
     """
+    if sys.platform != "linux":
+        raise StoreStartError("objstore: Linux is needed; on this system, run the container image for your tests")
     access_key, secret_key = access_key or secrets.token_hex(10), secret_key or secrets.token_hex(20)
     environ = {name: value for name, value in os.environ.items() if not name.startswith(("OBJSTORE_", "NOTIFY_SOCKET"))}
     environ |= {"OBJSTORE_ACCESS_KEY": access_key, "OBJSTORE_SECRET_KEY": secret_key}
@@ -125,6 +126,8 @@ def _endpoint(directory: Path) -> str:
 
 def _serve(directory: str) -> int:
     """Runs in the store's process. The kernel sends it SIGTERM when its standard input is closed."""
+    import fcntl  # Windows lacks it, and must get as far as the check of the platform.
+
     fcntl.fcntl(0, fcntl.F_SETOWN, os.getpid())
     fcntl.fcntl(0, fcntl.F_SETSIG, signal.SIGTERM)
     fcntl.fcntl(0, fcntl.F_SETFL, fcntl.fcntl(0, fcntl.F_GETFL) | os.O_ASYNC)

@@ -15,6 +15,7 @@ import pytest
 from objstore.cli.minio.directory_place import place_for
 from objstore.cluster.directory import ClusterDirectory, temporary_state_folder
 from objstore.runtime.process.control import send_command
+from objstore.testing import StoreStartError, temporary_store
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.faulty_drive import FaultyDrive
 from tests.support.minio_start import DEFAULT_KEYS, Container
@@ -226,6 +227,12 @@ def test_another_operating_system_gets_one_line(tmp_path, command):
     done = subprocess.run(words, env={**os.environ, "PYTHONPATH": str(tmp_path)}, capture_output=True, text=True)
     (line,) = done.stderr.splitlines()
     assert done.returncode == 78 and "Linux" in line and "image" in line
+
+
+def test_a_store_for_tests_says_that_it_needs_linux(monkeypatch):
+    monkeypatch.setattr(sys, "platform", "darwin")
+    with pytest.raises(StoreStartError, match="Linux is needed"), temporary_store():
+        pass
 
 
 @as_root
