@@ -84,8 +84,6 @@ def open_running(directory: ClusterDirectory, opening: Opening, author: str) -> 
     problem = reload_and_wait(directory, message=message)
     if presence.exists(directory.members_file):
         journal.note(directory, author, "node", "token", "--ip", opening.ip)
-    if problem.startswith("expected one of"):
-        problem = "it was started by an earlier release; restart it, and repeat the command"
     if problem:
         raise SupervisorRequestFailed(f"{directory.root}: {problem}")
 

@@ -115,7 +115,7 @@ def access_log_line(record: RequestRecord, owner: str, *, is_item: bool = False)
         _word(facts.host),
         _word(facts.tls_version),
         "-",  # The ARN of an access point.
-        "Yes" if "ACL" in record.rule and record.status < 400 else "-",
+        "Yes" if (record.account, record.bucket, record.key) in facts.by_acl and record.status < 400 else "-",
     )
     return " ".join(fields) + "\n"
 

@@ -36,6 +36,7 @@ class AccessLogFacts(NamedTuple):
     signature: AWS4-HMAC-SHA256, AWS, or "" for a request without an S3 signature.
     content_bytes: The size of an uploaded object if its body is framed in chunks, and otherwise 0.
     stated_bytes: The size of the whole content that the headers of the response state, if it is known.
+    by_acl: The account, bucket and key of each target that an ACL of S3 has allowed.
     """
 
     settings: Mapping[tuple[str, str], str]
@@ -47,6 +48,7 @@ class AccessLogFacts(NamedTuple):
     tls_version: str = ""
     content_bytes: int = 0
     stated_bytes: int | None = None
+    by_acl: frozenset[tuple[str, str, str]] = frozenset()
 
 
 class RequestRecord(NamedTuple):

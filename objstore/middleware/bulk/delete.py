@@ -53,6 +53,10 @@ class BulkDeleteLimits:
 class _TooMany(Exception):
     """The request exceeds a limit. The message is shown to the client."""
 
+    def __init__(self, message: str, status: HTTPStatus = HTTPStatus.BAD_REQUEST) -> None:
+        super().__init__(message)
+        self.status = status
+
 
 class BulkDeletion:
     """One bulk delete, which reads the list of names and produces a BulkReport."""
@@ -72,8 +76,7 @@ class BulkDeletion:
             # Read the whole list first, so that an invalid or oversized list deletes nothing.
             self._delete_all(list(_limited(_lines(body), self._limits.names)))
         except _TooMany as error:
-            status = HTTPStatus.REQUEST_ENTITY_TOO_LARGE if "Maximum" in str(error) else HTTPStatus.BAD_REQUEST
-            report.fail(status, str(error))
+            report.fail(error.status, str(error))
         except TextEncodingError as error:
             report.fail(HTTPStatus.BAD_REQUEST, f"The list of names cannot be read: {error}")
         except (BadRequest, ClientDisconnected, ClientTooSlow) as error:
@@ -151,12 +154,12 @@ def _lines(body: RequestBody) -> Iterator[bytes]:
         if name:
             yield name
         elif (blank_count := blank_count + 1) > _BLANK_LINES_MAX:
-            raise _TooMany(f"Maximum blank lines: {_BLANK_LINES_MAX} per request")
+            raise _TooMany(f"Maximum blank lines: {_BLANK_LINES_MAX} per request", HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
 
 
 def _limited(lines: Iterator[bytes], most: int) -> Iterator[bytes]:
     """Yields the lines, and raises _TooMany if there are more than `most`."""
     for number, line in enumerate(lines, 1):
         if number > most:
-            raise _TooMany(f"Maximum Bulk Deletes: {most} per request")
+            raise _TooMany(f"Maximum Bulk Deletes: {most} per request", HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
         yield line

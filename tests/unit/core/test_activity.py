@@ -6,12 +6,15 @@ import re
 
 import pytest
 
+from objstore.authz.reasons import BUCKET_ACL, OBJECT_ACL, POLICY
 from objstore.core.activity.access_log import EVENT_TIME, BucketLogging, access_log_line, logged_records
 from objstore.core.activity.json_lines import json_lines, parsed_line
 from objstore.core.activity.record import AccessLogFacts, RequestItem, RequestRecord
 from objstore.core.activity.redaction import abbreviated, redacted_target
 from objstore.core.activity.selection import RecordFilter
 from objstore.core.errors import BadRequest
+from objstore.http.wsgi.request_notes import RequestNotes
+from objstore.middleware.monitoring.activity.records import record_of
 from objstore.wire.audit_batch import packed_batches, unpacked_batch
 
 FACTS = AccessLogFacts({("AUTH_a", "photos"): "setting"}, "HTTP/1.1", "s3.example", "", "AWS4-HMAC-SHA256")
@@ -51,6 +54,18 @@ def test_an_access_log_line_has_the_fields_of_aws():
         'a photos [15/Jan/2027:08:00:00 +0000] 10.0.0.7 a:bob tx1 REST.GET.OBJECT 2026/a%20b.jpg "GET '
         '/photos/2026/a%20b.jpg HTTP/1.1" 200 - 4096 4096 12 4 "-" "curl/8" - tx1 SigV4 - AuthHeader s3.example - - -\n'
     )
+
+
+@pytest.mark.parametrize(
+    ("reason", "is_required"),
+    [((POLICY, ["NoACLs"]), "-"), ((BUCKET_ACL, ["READ"]), "Yes"), ((OBJECT_ACL, ["READ"]), "Yes"), (None, "-")],
+)
+def test_an_acl_is_required_only_if_it_has_allowed_the_request(reason, is_required):
+    notes, path = RequestNotes(), "/v1/AUTH_a/photos/k"
+    notes.bucket, notes.key, notes.decisions[path, True] = "photos", "k", reason
+    ended = ("GET", "200 OK", True, 0, 1, 0.0, 0.0, 0.0)
+    record = record_of(notes, ended, ("tx1", True, "/photos/k", *[None] * 6), FACTS, 0.0)
+    assert access_log_line(record, "a").split()[-1] == is_required
 
 
 def test_each_item_has_a_line_and_goes_to_the_log_of_its_own_bucket():

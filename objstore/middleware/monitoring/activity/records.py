@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote
 
 from objstore.authz.operation import S3Request
-from objstore.authz.reasons import NO_RULE, describe_reason
+from objstore.authz.reasons import BUCKET_ACL, NO_RULE, OBJECT_ACL, describe_reason
 from objstore.core.activity.actions import BUCKET, OBJECT, SERVICE, s3_action, s3_selector, swift_action
 from objstore.core.activity.record import S3, SWIFT, AccessLogFacts, RequestItem, RequestRecord
 from objstore.core.activity.redaction import redacted_target
@@ -95,7 +95,7 @@ def record_of(
         _text(agent[:_AGENT_MAX]) if agent else "",
         detail[:_PATH_MAX],
         tuple(_item(each, notes.decisions) for each in notes.items) if notes.items else (),
-        access_log,
+        access_log and access_log._replace(by_acl=_allowed_by_acl(notes.decisions)),
         notes.counts_as,
     )
 
@@ -159,6 +159,11 @@ def _rule(decisions: _Decisions, path: str, status: int) -> str:
         return "" if refusal is None else _described(decisions[refusal] or NO_RULE)
     reason = decisions.get((path, True))
     return "" if reason is None else _described(reason)
+
+
+def _allowed_by_acl(decisions: _Decisions) -> frozenset[tuple[str, str, str]]:
+    reasons = ((path, reason) for (path, is_allowed), reason in decisions.items() if is_allowed and reason)
+    return frozenset(_names(path) for path, (kind, _) in reasons if kind in (BUCKET_ACL, OBJECT_ACL))
 
 
 def _described(reason: Reason) -> str:
