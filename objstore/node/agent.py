@@ -149,7 +149,7 @@ def _application(directory: ClusterDirectory, served: Agent, rounds: _Rounds) ->
     app, key, me = AgentApp(served, rounds.in_thread), read_key(directory.etc), served.membership.me
     if key is None or me is None:
         return app
-    state = partial(member_state, directory, served.membership)
+    state = partial(member_state, directory, served.membership, key)
     return PeerEndpoint(key, me.ip, me.fingerprint, state, rounds.in_thread, app)
 
 
@@ -180,6 +180,7 @@ class _Rounds:
         self._addresses: Sequence[str] = ()
         self._is_requested = False
         self._due = green.Future()
+        self._problems: dict[str, str] = {}
 
     def wake(self) -> None:
         """Requests a round as soon as the current call has finished. Any thread may call this method."""
@@ -203,10 +204,23 @@ class _Rounds:
             # The results of a round reach all nodes in the next one. That round runs immediately, but never twice in a
             # row.
             is_again = self._round(served) and not is_again
+            self._attempt(served.follow_key, "cannot confirm the cluster key")
             self._publish_addresses()
             if not is_again:
                 with contextlib.suppress(green.TimedOut):
                     self._due.wait(ROUND_EVERY_S)
+
+    def _attempt(self, call: Callable[[], None], failure: str) -> None:
+        """Runs a call in a native thread, and logs each new reason for its failure."""
+        problem = ""
+        try:
+            self._pool.run(call)
+        except (DomainError, ConfigError, OSError) as error:
+            if (problem := str(error)) != self._problems.get(failure):
+                _log.error("%s: %s", failure, problem)
+        except Exception:  # A failed call must not end the loop; the next one may succeed.
+            _log.exception("%s", failure)
+        self._problems[failure] = problem
 
     def _publish_addresses(self) -> None:
         try:

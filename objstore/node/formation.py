@@ -32,6 +32,7 @@ from objstore.cluster.setup.drives import prepare_drives
 from objstore.cluster.setup.init import InitError, InitPlan, check_plan
 from objstore.cluster.state.members import MembersError
 from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE
+from objstore.cluster.trust.join_token import Token
 from objstore.http.server.listener import Server
 from objstore.http.transport.tls import server_context
 from objstore.node.agent import LIMITS
@@ -58,6 +59,7 @@ class PeerSettings:
     host: This node's entry in `peers`, or "" to search for it.
     cluster: The options of a new cluster. If its `ip` is "", the proxy listens on the node's own address.
     is_restored: Whether DIR/etc has just been restored from the drives.
+    token: As in NewcomerPlan.
     """
 
     peers: tuple[str, ...]
@@ -65,6 +67,7 @@ class PeerSettings:
     cluster: InitPlan
     drives: tuple[Path, ...]
     is_restored: bool = False
+    token: Token | None = None
 
 
 def in_child_process(run: Callable[[], int]) -> int | None:
@@ -126,7 +129,8 @@ def prepare_node(directory: ClusterDirectory, settings: PeerSettings, secret: st
         host = _wait_for(lambda: _own_host(settings.peers, settings.host), say)
         cluster = replace(settings.cluster, ip=settings.cluster.ip or host)
         check_plan(cluster)
-        say(_enter_cluster(directory, NewcomerPlan(host, settings.peers, key, cluster, drives), fs, say))
+        plan = NewcomerPlan(host, settings.peers, key, cluster, drives, settings.token)
+        say(_enter_cluster(directory, plan, fs, say))
         _shorten_error_limiting(directory, fs)
     newcomer.discard_provisional_identity(directory, fs)
     store_key(directory.etc, key, fs)

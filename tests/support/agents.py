@@ -28,6 +28,8 @@ from objstore.cluster.agent.client import CoordinatorClient, connect
 from objstore.cluster.agent.join import JoinPlan
 from objstore.cluster.agent.rpc import AgentRpc, peer_of
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.formation.endpoint import PeerEndpoint, member_state
+from objstore.cluster.formation.secret import PeerKey
 from objstore.cluster.local.servers import proxy_exposure
 from objstore.cluster.setup import drives, first_node
 from objstore.cluster.setup.first_node import FirstNode
@@ -100,17 +102,10 @@ class Node:
             configure=partial(replica.receive, self.directory),
         )
         app = AgentApp(self.agent, self._agents.blocking)
-        listener = listen((self.ip, self._agents.port))
-        tls = server_context(str(self.etc / CERTIFICATE_FILE), str(self.etc / KEY_FILE))
-        server = Server(listener, app, logger=self._agents.logger, tls=tls)
-        task = green.spawn(server.serve)
-
-        def end() -> None:
-            server.drain(0.05)
-            task.join()
-            listener.close()
-
-        self._ended = end
+        if (key := self._agents.peer_key) is not None:
+            state = partial(member_state, self.directory, self.agent.membership, key)
+            app = PeerEndpoint(key, self.ip, self.peer.fingerprint, state, self._agents.blocking, app)
+        self._ended = self._agents.serve(self.ip, app, self.etc)
         return self
 
     def stop(self) -> None:
@@ -122,6 +117,11 @@ class Node:
         assert self.agent is not None
         self._agents.blocking(self.agent.round)
 
+    def begin_rotation(self) -> None:
+        """Makes this coordinator announce a new key, which only its rounds distribute."""
+        assert self.agent is not None
+        self.agent._rotation.begin(self.agent.membership.members, self.agent._distribution.key_versions())
+
     def ring(self, name: str = "object") -> bytes:
         return (self.etc / f"{name}.ring.gz").read_bytes()
 
@@ -129,8 +129,10 @@ class Node:
 class Agents:
     """The nodes of one cluster. A joining node sends its requests through `exchange`, which tests can intercept."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, peer_key: PeerKey | None = None) -> None:
+        """peer_key: Makes the agents respond to peers, as after `objstore up --peers`."""
         self.root = root
+        self.peer_key = peer_key
         self.nodes: list[Node] = []
         self.token: join_token.Token | None = None
         self.log = LogLines()
@@ -159,6 +161,20 @@ class Agents:
     def blocking(self, call: Callable[..., T], *arguments: Any) -> T:
         """Runs a blocking call in a native thread while the hub keeps serving."""
         return self._pool.run(call, *arguments)
+
+    def serve(self, ip: str, app: Any, identity: Path) -> Callable[[], None]:
+        """Serves an application with the certificate in a folder, and returns the function that stops it."""
+        listener = listen((ip, self.port))
+        tls = server_context(str(identity / CERTIFICATE_FILE), str(identity / KEY_FILE))
+        server = Server(listener, app, logger=self.logger, tls=tls)
+        task = green.spawn(server.serve)
+
+        def end() -> None:
+            server.drain(0.05)
+            task.join()
+            listener.close()
+
+        return end
 
     def first(self, *, weight: int | None = None, ip: str = "127.0.0.1", **plan: Any) -> Node:
         """Creates the first node, which is the ring coordinator, and starts its agent."""

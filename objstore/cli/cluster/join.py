@@ -29,7 +29,6 @@ from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 DIRECTORY = SYSTEM_DIRECTORY
-_TOKEN_VARIABLE = "OBJSTORE_JOIN_TOKEN"
 EXAMPLE = """\
 example:
   objstore join 10.0.0.1:6199 --token objstore-join-... --drives /srv/node/d1 /srv/node/d2
@@ -187,7 +186,7 @@ def _plan(arguments: argparse.Namespace, address: tuple[str, int], ip: str) -> J
 
 def _token(arguments: argparse.Namespace, directory: ClusterDirectory, terminal: Terminal) -> tokens.Token | None:
     """Returns the join token, or None if none was given and an interrupted join can resume without it."""
-    text = arguments.token or terminal.environ.get(_TOKEN_VARIABLE, "")
+    text = arguments.token or terminal.environ.get(tokens.VARIABLE, "")
     if not text and presence.is_dir(directory.root / DRAFT):
         return None
     try:

@@ -35,7 +35,7 @@ example:
   objstore node token --ip store1  the first token, for a machine that keeps its name when its address changes
   objstore node address            list or change the addresses of the nodes; see its own --help
   objstore node holder             make this node the ring coordinator, which keeps the ring builders
-  objstore node rotate-key         replace the cluster key, for example after removing a stolen node
+  objstore node rotate-key         replace the cluster key, as every removal of a node does
   objstore node token --cluster https://storage.example.com:8090   work remotely, through the console
 
 drain and remove show their plan first. So does the first token of a cluster on one machine, which opens the cluster to

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import logging
+import math
 from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Any
@@ -164,6 +165,9 @@ class NodeAdmission:
     def is_expecting(self) -> bool:
         now_s = self._clock.monotonic()
         return any(now_s - at_s < _EXPECTED_S for at_s in list(self._expected.values()))
+
+    def expects(self, node_id: str) -> bool:
+        return self._clock.monotonic() - self._expected.get(node_id, -math.inf) < _EXPECTED_S
 
     def admit(self, applicant: Applicant) -> tuple[Members, ClusterMember]:
         """Adds a node to the members and its drives to the rings. Repeating the call has no effect.

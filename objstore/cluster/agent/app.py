@@ -2,6 +2,7 @@
 
     GET  /healthcheck        any client; returns "OK"
     POST /v1/join            a client that presents a join token
+    POST /v1/key/fetch       members, by their certificates (key_catch_up.py)
     everything else          members, by signature (cluster/trust/signature.py)
 
 The signature is verified before any of the body is read. Bodies are JSON or packed rings (cluster/state/ring_pack.py).
@@ -17,6 +18,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import cast
 
+from objstore.cluster.agent import key_catch_up
 from objstore.cluster.agent.admission import TooManyGuesses
 from objstore.cluster.agent.rpc import CONFIG_MAX
 from objstore.cluster.agent.service import Agent
@@ -114,6 +116,7 @@ ROUTES = {
 }
 _HEALTH = ("GET", "/healthcheck")
 _JOIN = ("POST", "/v1/join")
+_FETCH_KEY = ("POST", key_catch_up.TARGET)
 
 
 class AgentApp:
@@ -137,6 +140,9 @@ class AgentApp:
             return response_of(
                 HTTPStatus.OK, {"Content-Type": JSON}, self._in_thread(lambda: self._agent.join(body, address))
             )
+        if route_key == _FETCH_KEY:
+            result = self._in_thread(partial(self._agent.key_catch_up.respond, read_body(request, _SMALL)))
+            return response_of(HTTPStatus.OK, {"Content-Type": JSON}, result)
         _, digest = self._agent.verifier.sender(*route_key, request.headers)
         route = ROUTES.get(route_key)
         if route is None:
@@ -174,6 +180,7 @@ def response_of_error(error: Exception, request: management.Request) -> manageme
 _STATUS: dict[type[Exception], int] = {
     NotSigned: HTTPStatus.UNAUTHORIZED,
     UnknownKey: HTTPStatus.FORBIDDEN,
+    key_catch_up.NotAMember: HTTPStatus.FORBIDDEN,
     TokenRefused: HTTPStatus.FORBIDDEN,
     TooManyGuesses: HTTPStatus.TOO_MANY_REQUESTS,
     NotCoordinator: HTTPStatus.CONFLICT,

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from objstore.cluster.agent.rpc import PUSH_S, AgentRpc, peer_of
+from objstore.cluster.agent.rpc import PUSH_S, AgentRefused, AgentRpc, peer_of
 from objstore.cluster.fan_out import AT_ONCE, SMALL_CLUSTER_NODES, ParallelCaller, call_each
 from objstore.cluster.rebalance.coordinator import ForeignRing, RingCoordinator
 from objstore.cluster.state.change_steps import ChangeSteps
@@ -40,6 +40,7 @@ from objstore.cluster.trust.channel import ChannelError
 from objstore.cluster.trust.cluster_key import ClusterKey, KeyVersion, key_body
 from objstore.cluster.trust.signature import SharedBody
 from objstore.core.errors import DomainError
+from objstore.http.status import HTTPStatus
 from objstore.runtime.net.listen import Address
 
 ROUND_EVERY_S = 8.0
@@ -54,12 +55,14 @@ class _NodeReply:
 
     at_s: The monotonic time of the node's last response.
     is_silent: True if the node did not respond in this round.
+    has_other_key: True if it refused the coordinator's key, in which case it also counts as silent.
     """
 
     at_s: float | None = None
     state: NodeState | None = None
     problem: str = ""
     is_silent: bool = False
+    has_other_key: bool = False
 
 
 @dataclass
@@ -178,8 +181,13 @@ class Distribution:
         return {node_id: reply.problem for node_id, reply in self._replies.items()}
 
     def silent(self) -> list[str]:
-        """Returns one message for each node that did not respond in the last round."""
-        return [reply.problem for reply in self._replies.values() if reply.is_silent]
+        """Returns the ids of the nodes that did not respond in the last round."""
+        return [node_id for node_id, reply in self._replies.items() if reply.is_silent]
+
+    def with_other_key(self) -> list[ClusterMember]:
+        """Returns the nodes that refused the coordinator's key in the last round."""
+        replies, nodes = self._replies, self._membership.members.nodes
+        return [node for node in nodes if replies.get(node.id, _NodeReply()).has_other_key]
 
     def key_versions(self) -> dict[str, KeyVersion]:
         """Returns the key version that each node last reported, by node id. Nodes that never responded are omitted."""
@@ -255,7 +263,8 @@ class Distribution:
         try:
             return self._synchronize(node, sent)
         except (DomainError, OSError) as error:
-            return _NodeReply(problem=f"{node.name}: {error}")
+            is_refused = isinstance(error, AgentRefused) and error.status == HTTPStatus.FORBIDDEN
+            return _NodeReply(problem=f"{node.name}: {error}", has_other_key=is_refused)
         except Exception as error:  # One node's failure must not end the round for the others.
             return _NodeReply(problem=f"{node.name}: unexpected {type(error).__name__}")
 
@@ -277,11 +286,12 @@ class Distribution:
                 members.require_same_addresses(self._calls.members(peer), "it")
             if push.members:
                 self._calls.push_members(peer, sent.members_body)
-            if push.rings and sent.own is not None:
-                self._calls.push_rings(peer, sent.rings_body, is_forced=sent.is_forced)
+            # The key must follow the members (key_catch_up.py), and must not wait for rings that the node refuses.
             lacks_key = sent.key is not None and state.key < sent.key.version
             if lacks_key and sent.key is not None:
                 self._calls.push_key(peer, key_body(sent.key, members.term))
+            if push.rings and sent.own is not None:
+                self._calls.push_rings(peer, sent.rings_body, is_forced=sent.is_forced)
             if push.members or push.rings or lacks_key:
                 state = self._calls.round(peer, sent.body_for(state))
         except DomainError as error:

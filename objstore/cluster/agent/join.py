@@ -91,6 +91,10 @@ class JoinError(InitError):
     """The machine has not joined the cluster. The message gives the next step."""
 
 
+class TokenRejected(JoinError):
+    """The coordinator has refused the token for good."""
+
+
 class KeyReplaced(JoinError):
     """The cluster key that was received for the token is no longer accepted."""
 
@@ -158,7 +162,7 @@ def _begin(draft: Path, plan: JoinPlan, token: Token | None, fs: Fs) -> JoinStat
     _require_local(ip, plan)
     first_port = node_layout.free_ports(ip, plan.base_port)
     node_id, identity = new_id(), certificate.new()
-    shared, members = _redeem_token(peer, token, node_id)
+    shared, members = redeem_token(peer, token, node_id)
     state = JoinState(node_id, ip, first_port, shared, members, identity, token.id)
     shutil.rmtree(draft, ignore_errors=True)
     save_state(draft, state, fs)
@@ -183,7 +187,7 @@ def _coordinator_in(state: JoinState, plan: JoinPlan) -> ClusterMember:
 def _renew(draft: Path, plan: JoinPlan, token: Token, state: JoinState, fs: Fs) -> JoinState:
     """Fetches the secrets again with another token. The node keeps its identity, which the coordinator may know
     already."""
-    shared, members = _redeem_token(AgentPeer(plan.host, plan.port, token.fingerprint), token, state.node_id)
+    shared, members = redeem_token(AgentPeer(plan.host, plan.port, token.fingerprint), token, state.node_id)
     renewed = replace(state, shared=shared, members=members, token_id=token.id)
     save_state(draft, renewed, fs)
     return renewed
@@ -213,12 +217,14 @@ def _require_local(ip: str, plan: JoinPlan) -> None:
             )
 
 
-def _redeem_token(peer: AgentPeer, token: Token, node_id: str) -> tuple[SharedSecrets, Members]:
+def redeem_token(peer: AgentPeer, token: Token, node_id: str) -> tuple[SharedSecrets, Members]:
+    """Exchanges a token for the cluster's secrets. Raises JoinError or ChannelError."""
     fields = {"id": token.id, "secret": token.secret, "node": node_id, "readable_format": LATEST_FORMAT}
     body = json.dumps(fields).encode()
     response = exchange(peer, "POST", "/v1/join", {}, body, timeout_s=_JOIN_S, answer_max=_RESPONSE_BYTES_MAX)
     if not is_success(response.status):
-        raise JoinError(str(error_of_response(peer, response)))
+        kind = TokenRejected if response.status == HTTPStatus.FORBIDDEN else JoinError
+        raise kind(str(error_of_response(peer, response)))
     try:
         return shared_and_members(Fields.parse(response.body, f"{peer}: response"))
     except BadFields as error:
@@ -312,7 +318,7 @@ class JoinSteps:
                 if error.status != HTTPStatus.FORBIDDEN:
                     raise
         raise KeyReplaced(
-            "the cluster key was replaced after this join began (objstore node rotate-key), so the stored secrets "
+            "the cluster key was replaced after this join began, as by a removal, so the stored secrets "
             "are no longer valid; create a new token with objstore node token --cluster DIR on a node of the "
             "cluster, and run the same command with it"
         )

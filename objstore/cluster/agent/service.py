@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import json
 import threading
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
@@ -22,8 +23,9 @@ from objstore.cluster.agent.admission import (
     check_host_name,
     readable_format_of,
 )
-from objstore.cluster.agent.distribution import Distribution
-from objstore.cluster.agent.key_rotation import KeyRotation
+from objstore.cluster.agent.distribution import ROUND_EVERY_S, Distribution
+from objstore.cluster.agent.key_catch_up import KeyCatchUp
+from objstore.cluster.agent.key_rotation import ABSENCE_S, KeyRotation
 from objstore.cluster.agent.rpc import (
     ROUND_S,
     AccessKeyLine,
@@ -45,7 +47,7 @@ from objstore.cluster.local import engine_state, policy_state, traffic_settings
 from objstore.cluster.log_search.pages import LogQuery
 from objstore.cluster.log_search.reading import machine_page
 from objstore.cluster.policies.definition import PolicyDefinition
-from objstore.cluster.rebalance.changes import AddDrives, from_json
+from objstore.cluster.rebalance.changes import AddDrives, RemoveNode, from_json
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.local_drives import PATH_MAX, LocalDrives
@@ -87,6 +89,9 @@ DRIVES_S = 2.0
 """How long a round, or a report of this node's state, waits for the node's drives."""
 _DRIVE_CALLS_MAX = 2
 """Maximum number of concurrent calls to drives. The agent has a few more threads than this (node/agent.py)."""
+REVOCATION_S = 90.0
+"""How long a removal waits for the new cluster key. That covers an unresponsive node and a joining one."""
+_REVOCATION_POLL_S = 1.0
 ChangeUser = Callable[[UserLine], None]
 """Adds, changes or removes a user in the proxy's file. Raises DomainError."""
 
@@ -112,8 +117,8 @@ class NoReport(DomainError):
     """This node cannot provide the requested report."""
 
 
-class NodesMissing(DomainError):
-    """A change requires every node, and at least one does not respond."""
+class RemovalUnfinished(DomainError):
+    """A removed node's key is still accepted."""
 
 
 class Agent:
@@ -165,8 +170,9 @@ class Agent:
         self._steps = StepScheduler(self._coordinator, clock, ForeignNodes(directory.etc, at_once, clock.monotonic))
         self._keys = keys
         self._rotation = KeyRotation(
-            keys, membership.node_id, self._revoke_tokens, lambda: self._admission.is_expecting
+            keys, membership.node_id, self._revoke_tokens, lambda: self._admission.is_expecting, clock.monotonic
         )
+        self.key_catch_up = KeyCatchUp(directory.etc, membership, keys)
         self._distribution = Distribution(
             membership,
             self._coordinator,
@@ -213,10 +219,17 @@ class Agent:
             return False
         try:
             members = self.membership.require_coordinator()
-            has_other_key = self._rotation.go_on(members, self._distribution.key_versions())
+            has_other_key = self._advance_key(members)
             return self._steps.go_on(facts, members.server_addresses()) or has_other_key
         finally:
             self._changing.release()
+
+    def _advance_key(self, members: members_file.Members) -> bool:
+        return self._rotation.go_on(members, self._distribution.key_versions(), self._distribution.silent())
+
+    def _awaited_for_key(self, members: members_file.Members) -> str:
+        awaited = self._rotation.awaited(members, self._distribution.key_versions(), self._distribution.silent())
+        return ", ".join(awaited) or "a joining node"
 
     def announce(self) -> None:
         """Notifies the coordinator that this node has started, so that it runs a round immediately.
@@ -239,11 +252,13 @@ class Agent:
         The body has the token's "id" and "secret", the caller's "readable_format", and in "node" its future id.
         """
         fields = Fields.parse(body, "body")
+        self._refuse_during_removal()
         # During a key rotation the node receives both keys, so the rotation need not wait for it.
         is_with_one_key = not self._rotation.is_under_way
         shared, members = self._admission.secrets(
             fields.hexadecimal("id", 4), fields.hexadecimal("secret", 16), address, readable_format_of(fields)
         )
+        self._refuse_during_removal()  # The secrets may already have the new key of a removal that has just begun.
         if is_with_one_key and "node" in fields:
             self._admission.expect(fields.hexadecimal("node", 8))
         return json.dumps({"shared": json.loads(shared.to_json()), "members": members.to_json().decode()}).encode()
@@ -252,14 +267,22 @@ class Agent:
         """Admits the Applicant in the body, adds its drives to the rings, and returns {"members", "name", "key"}."""
         applicant = applicant_of(Fields.parse(body, "body"))
         with self._as_coordinator() as members:
+            if not self._admission.expects(applicant.id):
+                self._refuse_during_removal()
             check_host_name(applicant, members, self._distribution.facts())
             members, node = self._admission.admit(applicant)
+            found = {"members": members.to_json().decode(), "name": node.name, "key": self._keys.current.text()}
         self.wake()
-        found = {"members": members.to_json().decode(), "name": node.name, "key": self._keys.current.text()}
         return json.dumps(found).encode()
+
+    def _refuse_during_removal(self) -> None:
+        """Keeps a removed node from returning with its key or with a token that it has requested."""
+        if self._rotation.admits_removed_node(self.membership.members):
+            raise RemovalUnfinished("the cluster key is being replaced after a removal; repeat the command in a minute")
 
     def new_token(self, _: bytes) -> bytes:
         members = self.membership.require_coordinator()
+        self._refuse_during_removal()
         made = join_token.new(
             members.holding.fingerprint, format_address((members.holding.ip, members.holding.agent_port))
         )
@@ -271,13 +294,35 @@ class Agent:
         return json.dumps(self._changes.plan(change, usage).to_json()).encode()
 
     def apply(self, body: bytes) -> bytes:
-        """Applies a change and returns the new rings. Their distribution to the other nodes starts immediately."""
+        """Applies a change and returns the new rings. Their distribution to the other nodes starts immediately.
+
+        The removal of a node returns when that node has lost its access.
+        """
         fields = Fields.parse(body, "body")
         (change, usage), version = change_of(fields), fields.number("version")
         with self._as_coordinator() as members:
-            rings = self._changes.apply(change, version, usage)
+            generation = self._rotation.next_generation(members, self._distribution.key_versions())
+            rings = self._changes.apply(change, version, usage, generation)
         self.wake()
+        if isinstance(change, RemoveNode):
+            self._revoke_access(change.node.name)
         return packed(rings, members.term)
+
+    def _revoke_access(self, name: str) -> None:
+        """Hurries the rotations that a removal has made due. Raises RemovalUnfinished."""
+        give_up_s = time.monotonic() + REVOCATION_S
+        while True:
+            with self._as_coordinator() as members:
+                if not self._rotation.admits_removed_node(members):
+                    return
+                if self._advance_key(members):
+                    continue
+                if time.monotonic() >= give_up_s:
+                    raise RemovalUnfinished(
+                        f"{name} was removed, but keeps its access until {self._awaited_for_key(members)} has stored "
+                        "the new cluster key; the ring coordinator keeps trying"
+                    )
+            time.sleep(_REVOCATION_POLL_S)
 
     def create_policy(self, body: bytes) -> bytes:
         """Creates the ring of the policy in a body {"policy": "cold:4+2", "drives": []}, and returns {"index"}."""
@@ -317,38 +362,32 @@ class Agent:
         return b""
 
     def rotate_key(self, _: bytes) -> bytes:
-        """Replaces the cluster key on all members. Refuses to start while a member is unresponsive, because that member
-        could not receive the new key."""
+        """Replaces the cluster key on all members. If a node is awaited, later rounds finish the rotation."""
         with self._as_coordinator() as members:
-            unresponsive = self._distribution.silent()
-            if unresponsive and not self._rotation.is_under_way:
-                raise NodesMissing(
-                    f"{'; '.join(unresponsive)}; every node must receive the new key before the old one is discarded; "
-                    "start the node, or remove it with: objstore node remove --cluster DIR NODE --lost"
-                )
-            self._rotation.begin(self._distribution.key_versions())
+            self._rotation.begin(members, self._distribution.key_versions())
             for _step in RotationPhase:
                 # Each round distributes the current phase and collects the confirmations.
                 self._distribution.round()
-                if not self._rotation.go_on(members, self._distribution.key_versions()):
+                if not self._advance_key(members):
                     break
-            lagging = self._rotation.lagging(members, self._distribution.key_versions())
+            text = self._key_text(members)
         self.wake()
-        return json.dumps({"text": self._key_text(lagging)}).encode()
+        return json.dumps({"text": text}).encode()
 
     def _revoke_tokens(self) -> None:
         """Revokes all join tokens, because anyone with the old key could have requested some."""
         self._tokens.revoke(int(self._clock.now().seconds))
 
-    def _key_text(self, lagging: Sequence[str]) -> str:
+    def _key_text(self, members: members_file.Members) -> str:
         key = self._keys.current
         if self._rotation.is_under_way:
             return (
                 f"the new key (generation {key.generation}) is being distributed; "
-                f"{', '.join(lagging) or 'a joining node'} has not confirmed it yet; the old key stays valid until "
-                "then, and the rotation continues automatically"
+                f"{self._awaited_for_key(members)} has not confirmed it yet; the rotation continues automatically, and "
+                f"waits {ABSENCE_S:.0f} s for a node that is down"
             )
-        still = f"; {', '.join(lagging)} accepts the old key until the coordinator reaches it" if lagging else ""
+        lagging = self._rotation.lagging(members, self._distribution.key_versions())
+        still = f"; {', '.join(lagging)} accepts the old key until it reaches another node" if lagging else ""
         return (
             f"all nodes sign with the new key (generation {key.generation}); the old key and all unused join tokens "
             f"are revoked{still}"
@@ -364,10 +403,22 @@ class Agent:
 
     def take_over(self, body: bytes) -> bytes:
         is_lost = Fields.parse(body, "body").truth("is_lost")
+        # With an outdated key, this node could not tell a lost coordinator from one that refuses it.
+        self.key_catch_up.fetch()
         with self._changing:
             text = self._succession.take_over(is_lost=is_lost)
         self.wake()
         return json.dumps({"text": text}).encode()
+
+    def follow_key(self) -> None:
+        """Fetches the cluster key if this node may have missed a rotation. Raises DomainError or OSError."""
+        if self.membership.is_coordinator:
+            if refusing := self._distribution.with_other_key():
+                self.key_catch_up.fetch(refusing)
+        elif self._received is None or self._clock.monotonic() - self._received[0] > 2 * ROUND_EVERY_S:
+            if self.key_catch_up.fetch():
+                with suppress(DomainError):
+                    self.announce()
 
     def receive_round(self, body: bytes) -> bytes:
         """Stores the coordinator's view of the cluster and returns this node's state."""

@@ -11,7 +11,16 @@ from typing import cast
 
 from objstore.cluster.agent.app import ThreadRunner, response_of_error
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.formation.greeting import PROOF, TARGET, MemberPeer, ReportedState, encode_state
+from objstore.cluster.formation.greeting import (
+    PROOF,
+    TARGET,
+    BusyPeer,
+    MemberPeer,
+    ReportedState,
+    SecretsRequest,
+    encode_state,
+    greet,
+)
 from objstore.cluster.formation.secret import PeerKey, is_same_proof
 from objstore.cluster.setup.node_layout import read_shared_secrets
 from objstore.cluster.state.members import MembersError
@@ -32,7 +41,7 @@ class PeerEndpoint:
     """A WSGI application that reports this node's state to callers that have the key.
 
     host, fingerprint: This node's entry in the list of peers, and the fingerprint of its certificate.
-    state: Returns the state. Its argument tells whether the caller has requested the cluster's secrets.
+    state: Returns the state. Its argument is the caller's request for the cluster's secrets, if there is one.
     agent: Receives all other requests, or is None while the node has no cluster.
     """
 
@@ -41,7 +50,7 @@ class PeerEndpoint:
         key: PeerKey,
         host: str,
         fingerprint: str,
-        state: Callable[[bool], ReportedState],
+        state: Callable[[SecretsRequest | None], ReportedState],
         in_thread: ThreadRunner = lambda call: call(),
         agent: WSGIApp | None = None,
     ) -> None:
@@ -76,10 +85,11 @@ class PeerEndpoint:
         fields = Fields.parse(body, "body")
         if fields.text("to") != self._host:
             return _refusal(HTTPStatus.CONFLICT, f"the name resolves to the address of {self._host}")
-        wants_secrets = fields.truth("wants_secrets")
-        if wants_secrets:
+        wanted = None
+        if fields.truth("wants_secrets"):
+            wanted = SecretsRequest(fields.text("from"), self._host, fields.hexadecimal("nonce", 16))
             _log.info("a peer requested the cluster's secrets address=%s", request.remote_addr)
-        state = self._in_thread(lambda: encode_state(self._state(wants_secrets)))
+        state = self._in_thread(lambda: encode_state(self._state(wanted)))
         return response_of(HTTPStatus.OK, {"Content-Type": JSON, PROOF: self._key.response_proof(proof, state)}, state)
 
     def _log_refusal(self, address: str | None) -> None:
@@ -88,13 +98,23 @@ class PeerEndpoint:
             _log.warning("refused a peer that has a different OBJSTORE_CLUSTER_SECRET address=%s", address)
 
 
-def member_state(directory: ClusterDirectory, membership: Membership, wants_secrets: bool) -> MemberPeer:
+def member_state(
+    directory: ClusterDirectory, membership: Membership, key: PeerKey, request: SecretsRequest | None
+) -> MemberPeer:
     """Returns the state of a node that belongs to a cluster. Raises MembersError, OSError or ConfigError."""
-    if not wants_secrets:
+    if request is None:
         return MemberPeer(membership.members)
     if membership.me is None:
         raise MembersError("this node is no longer a member of the cluster")
-    return MemberPeer(membership.members, read_shared_secrets(directory.etc, directory.proxy_conf))
+    # The secrets are read first, so that the members show any removal that has caused their key.
+    shared, members = read_shared_secrets(directory.etc, directory.proxy_conf), membership.members
+    if members.key_generation:
+        caller = next((node for node in members.nodes if node.ip == request.caller), None)
+        if caller is None:
+            raise MembersError("a node has been removed from this cluster, so a new one needs a join token")
+        if greet(caller.ip, caller.agent_port, key) != BusyPeer(request.claim):
+            raise MembersError(f"the node at the address of {caller.ip} has not confirmed the request for the secrets")
+    return MemberPeer(members, shared)
 
 
 def _refusal(status: int, text: str) -> management.Response:

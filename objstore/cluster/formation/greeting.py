@@ -1,20 +1,25 @@
 """The request with which a node that has no cluster asks a peer for its state, and the responses.
 
     POST /v1/peers      {"to": the host that was dialled, "nonce": 32 hex, "wants_secrets": false}
+                        with "wants_secrets" also "from": the caller's host
 
     {"state": "empty", "peers": "a,b,c", "applicant": {…}, "used_drive": ""}      the peer has no cluster either
-    {"state": "busy"}                                                             it is founding or joining one
+    {"state": "busy", "claim": ""}                                                it is founding or joining one
     {"state": "member", "members": the members file, "shared": {…}}               "shared" only with wants_secrets
 
 The request goes to the agent's port. Both directions carry X-Objstore-Peer-Proof (secret.py).
+
+A removed node still has the secret, so after a removal the cluster's secrets go only to the address of a member. The
+receiver greets that address in turn, and expects the claim of this very request in the response.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 import secrets
 import socket
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 
 from objstore.cluster.agent.admission import Applicant, applicant_of
 from objstore.cluster.formation.peer_list import PEERS_MAX
@@ -50,7 +55,23 @@ class EmptyPeer:
 
 @dataclass(frozen=True, slots=True)
 class BusyPeer:
-    """A peer that is founding or joining a cluster at this moment."""
+    """A peer that is founding or joining a cluster at this moment. `claim` is that of its SecretsRequest."""
+
+    claim: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class SecretsRequest:
+    """The request of the peer `caller` for the cluster's secrets, to the member `receiver`."""
+
+    caller: str
+    receiver: str
+    nonce: str = field(default_factory=lambda: secrets.token_hex(16), repr=False)
+
+    @property
+    def claim(self) -> str:
+        """Anyone with the secret can read it, but cannot derive the request or send one to another receiver."""
+        return hashlib.sha256(f"{self.receiver}\n{self.nonce}".encode()).hexdigest()
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +96,9 @@ PeerState = ReportedState | UnknownPeer
 
 def encode_state(state: ReportedState) -> bytes:
     fields: dict[str, object] = {"state": "busy"}
-    if isinstance(state, EmptyPeer):
+    if isinstance(state, BusyPeer):
+        fields["claim"] = state.claim
+    elif isinstance(state, EmptyPeer):
         applicant = asdict(state.applicant)
         fields = {"state": "empty", "peers": ",".join(state.peers), "applicant": applicant}
         fields["used_drive"] = state.used_drive
@@ -97,13 +120,13 @@ def parse_state(body: bytes) -> ReportedState:
             members = members_file.parse(fields.long_text("members", members_file.BYTES_MAX).encode())
             return MemberPeer(members, shared_of(fields.object("shared")) if "shared" in fields else None)
         case _:
-            return BusyPeer()
+            return BusyPeer(fields.text("claim", 64))
 
 
-def greet(host: str, port: int, key: PeerKey, *, wants_secrets: bool = False) -> PeerState:
+def greet(host: str, port: int, key: PeerKey, request: SecretsRequest | None = None) -> PeerState:
     """Returns the state of a peer. Every failure is returned as an UnknownPeer."""
     try:
-        return _greet(AgentPeer(host, port, _presented_fingerprint(host, port)), key, wants_secrets)
+        return _greet(AgentPeer(host, port, _presented_fingerprint(host, port)), key, request)
     except socket.gaierror:
         return UnknownPeer(f"{host} does not resolve")
     except OSError as error:
@@ -112,8 +135,9 @@ def greet(host: str, port: int, key: PeerKey, *, wants_secrets: bool = False) ->
         return UnknownPeer(f"{host} did not report its state ({error})")
 
 
-def _greet(peer: AgentPeer, key: PeerKey, wants_secrets: bool) -> PeerState:
-    body = json.dumps({"to": peer.ip, "nonce": secrets.token_hex(16), "wants_secrets": wants_secrets}).encode()
+def _greet(peer: AgentPeer, key: PeerKey, request: SecretsRequest | None) -> PeerState:
+    fields = {"to": peer.ip, "nonce": secrets.token_hex(16), "wants_secrets": request is not None}
+    body = json.dumps(fields | ({"from": request.caller, "nonce": request.nonce} if request else {})).encode()
     proof = key.request_proof(peer.fingerprint, body)
     response = exchange(peer, "POST", TARGET, {PROOF: proof}, body, timeout_s=TIMEOUT_S, answer_max=_RESPONSE_BYTES_MAX)
     if response.status == HTTPStatus.FORBIDDEN:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from objstore.cluster.agent.admission import Applicant
-from objstore.cluster.agent.join import JoinError, JoinPlan, JoinSteps
+from objstore.cluster.agent.join import JoinError, JoinPlan, JoinSteps, TokenRejected, redeem_token
 from objstore.cluster.agent.join_draft import DRAFT, JoinState
 from objstore.cluster.agent.rpc import AgentRpc, peer_of
 from objstore.cluster.agent.succession import jump_version
@@ -22,7 +22,15 @@ from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.formation import greeting
 from objstore.cluster.formation.decision import FoundCluster, JoinCluster, ResumeAsCoordinator, next_step
 from objstore.cluster.formation.founding import found_cluster, name_and_zone
-from objstore.cluster.formation.greeting import BusyPeer, EmptyPeer, MemberPeer, PeerState, UnknownPeer, greet
+from objstore.cluster.formation.greeting import (
+    BusyPeer,
+    EmptyPeer,
+    MemberPeer,
+    PeerState,
+    SecretsRequest,
+    UnknownPeer,
+    greet,
+)
 from objstore.cluster.formation.peer_list import NotYet
 from objstore.cluster.formation.secret import PeerKey
 from objstore.cluster.rebalance.coordinator import RingCoordinator
@@ -30,10 +38,14 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.setup import drive_weights, node_layout
 from objstore.cluster.setup.drives import DriveError, NodeDrives
 from objstore.cluster.setup.init import InitPlan
+from objstore.cluster.setup.node_layout import SharedSecrets
 from objstore.cluster.state.members import Members
 from objstore.cluster.trust import certificate
 from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE, Certificate
+from objstore.cluster.trust.channel import AgentPeer
 from objstore.cluster.trust.cluster_key import parse as parse_key
+from objstore.cluster.trust.join_token import VARIABLE as TOKEN_VARIABLE
+from objstore.cluster.trust.join_token import Token
 from objstore.core.errors import DomainError
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
@@ -51,6 +63,7 @@ class NewcomerPlan:
 
     host: Its entry in `peers`.
     cluster: The options of a new cluster, and the address of this node's proxy.
+    token: The join token, which a new node needs once the cluster has removed one.
     """
 
     host: str
@@ -58,6 +71,7 @@ class NewcomerPlan:
     key: PeerKey
     cluster: InitPlan
     drives: NodeDrives
+    token: Token | None = None
 
     @property
     def agent_port(self) -> int:
@@ -95,6 +109,7 @@ class Newcomer:
         self._identity = identity
         self._fs = fs
         self.state: EmptyPeer | BusyPeer = BusyPeer()
+        self._redeemed: tuple[SharedSecrets, Members] | TokenRejected | None = None
 
     def attempt(self) -> str:
         """Queries all peers, creates DIR/etc if their states allow it, and returns a message about the result.
@@ -113,7 +128,7 @@ class Newcomer:
                     found_cluster(self._directory, plan.cluster, applicants, self._identity, plan.drives, self._fs)
                     return f"created a cluster of {', '.join(plan.peers)}"
                 case JoinCluster(coordinator):
-                    return self._join(coordinator)
+                    return self._join(coordinator, states[coordinator])
                 case ResumeAsCoordinator(source):
                     return self._resume_as_coordinator(source, states)
         except DriveError:
@@ -140,8 +155,11 @@ class Newcomer:
         states = call_with_timeout(calls, 3 * greeting.TIMEOUT_S)
         return {host: states.get(host, UnknownPeer(f"{host} did not respond in time")) for host in calls}
 
-    def _join(self, coordinator: str) -> str:
-        steps, state = self._begin(coordinator)
+    def _join(self, coordinator: str, found: PeerState) -> str:
+        if isinstance(found, MemberPeer) and found.members.key_generation and self._is_new_in(found.members):
+            steps, state = self._begin(*self._redeem_token(coordinator))
+        else:
+            steps, state = self._begin(*self._fetch_secrets(coordinator))
         known = state.members.by_id(state.node_id)
         late = self._directory.root / PROVISIONAL / _LATE
         if known is None or known.fingerprint != self._identity.fingerprint:
@@ -155,7 +173,7 @@ class Newcomer:
 
     def _resume_as_coordinator(self, source: str, states: Mapping[str, PeerState]) -> str:
         """Takes over from this node's former self, as `objstore node holder --lost` would on another node."""
-        steps, state = self._begin(source)
+        steps, state = self._begin(*self._fetch_secrets(source))
         if state.members.holder != state.node_id:
             raise NotYet(f"{state.members.holding.ip} has become the ring coordinator")
         steps.check_drives()
@@ -171,15 +189,40 @@ class Newcomer:
         steps.commit()
         return f"rejoined the cluster as node {node.name}, its ring coordinator; replication will fill its drives"
 
-    def _begin(self, source: str) -> tuple[JoinSteps, JoinState]:
-        """Fetches the cluster's secrets from a member, which takes the place of redeeming a join token."""
-        plan, cluster = self._plan, self._plan.cluster
-        found = greet(source, plan.agent_port, plan.key, wants_secrets=True)
+    def _is_new_in(self, members: Members) -> bool:
+        return self._plan.host not in members.addresses()
+
+    def _redeem_token(self, coordinator: str) -> tuple[SharedSecrets, Members]:
+        """Presents the token only once, because it is used up then, and wrong ones get an address blocked."""
+        plan = self._plan
+        if plan.token is None:
+            raise NotYet(
+                "a node has been removed from this cluster, so its secret no longer admits new ones; run objstore node "
+                f"token on a member, and start this node with the token in {TOKEN_VARIABLE}"
+            )
+        if self._redeemed is None:
+            peer = AgentPeer(coordinator, plan.agent_port, plan.token.fingerprint)
+            try:
+                self._redeemed = redeem_token(peer, plan.token, self._identity.fingerprint[:_NODE_ID_DIGITS])
+            except TokenRejected as error:
+                self._redeemed = error
+        if isinstance(self._redeemed, TokenRejected):
+            raise NotYet(f"{TOKEN_VARIABLE}: {self._redeemed}")
+        return self._redeemed
+
+    def _fetch_secrets(self, source: str) -> tuple[SharedSecrets, Members]:
+        """Requests the cluster's secrets from a member, which takes the place of redeeming a join token."""
+        plan, request = self._plan, SecretsRequest(self._plan.host, source)
+        self.state = BusyPeer(request.claim)
+        found = greet(source, plan.agent_port, plan.key, request)
         if not isinstance(found, MemberPeer) or found.shared is None:
             raise NotYet(found.reason if isinstance(found, UnknownPeer) else f"{source} has left the cluster")
-        members = found.members
+        return found.shared, found.members
+
+    def _begin(self, shared: SharedSecrets, members: Members) -> tuple[JoinSteps, JoinState]:
+        plan, cluster = self._plan, self._plan.cluster
         node_id, name, zone, first_port = self._place_in(members)
-        state = JoinState(node_id, plan.host, first_port, found.shared, members, self._identity)
+        state = JoinState(node_id, plan.host, first_port, shared, members, self._identity)
         join_plan = JoinPlan(
             members.holding.ip,
             members.holding.agent_port,

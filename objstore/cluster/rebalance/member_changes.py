@@ -6,6 +6,7 @@ The rings change first. A crash in between leaves a member without drives, and r
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 from objstore.cluster.rebalance.changes import Change, NodeAddress, RaisePower, RemoveNode
@@ -14,12 +15,17 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.node_addresses import devices_of
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.rebalance.power_growth import release_refusals
-from objstore.cluster.state.members import Members
+from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RING_SUFFIX, RingSet
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk import presence
+
+_ACCESS_NOTE = (
+    "{name} loses its access, because the cluster key is replaced; it can return only with a new token, but keeps the "
+    "secrets that it has seen, such as users' keys"
+)
 
 
 class MemberChanges:
@@ -35,23 +41,27 @@ class MemberChanges:
         self._coordinator = holder
 
     def plan(self, change: Change, usage: DriveUsage) -> ChangePlan:
-        if _leaving(change, self._membership.require_coordinator()) is not None and self._is_without_drives(change):
+        leaving = _leaving(change, self._membership.require_coordinator())
+        notes = () if leaving is None else (_ACCESS_NOTE.format(name=leaving.name),)
+        if leaving is not None and self._is_without_drives(change):
             note = "the node has no drives in the rings, and will be removed from the members"
-            return ChangePlan(self._coordinator.version(), (), notes=(note,))
+            return ChangePlan(self._coordinator.version(), (), notes=(note, *notes))
         if refusals := self._release_refusals(change):
             return ChangePlan(self._coordinator.version(), (), refusals)
-        return self._coordinator.plan(change, usage)
+        plan = self._coordinator.plan(change, usage)
+        return plan if plan.refusals else replace(plan, notes=(*plan.notes, *notes))
 
-    def apply(self, change: Change, expected_version: int, usage: DriveUsage) -> RingSet:
-        removed_id = _leaving(change, self._membership.require_coordinator())
+    def apply(self, change: Change, expected_version: int, usage: DriveUsage, key_generation: int) -> RingSet:
+        """key_generation: A generation of the cluster key that no node has yet."""
+        leaving = _leaving(change, self._membership.require_coordinator())
         if refusals := self._release_refusals(change):
             raise ChangeRefused(*refusals)
-        if removed_id is not None and self._is_without_drives(change):
+        if leaving is not None and self._is_without_drives(change):
             rings = self._coordinator.rings()
         else:
             rings = self._coordinator.apply(change, expected_version, usage)
-        if removed_id is not None:
-            self._membership.change(lambda now: now.without_node(removed_id))
+        if leaving is not None:
+            self._membership.change(lambda now: now.without_node(leaving.id, key_generation))
         return rings
 
     def _release_refusals(self, change: Change) -> tuple[str, ...]:
@@ -67,10 +77,10 @@ class MemberChanges:
         )
 
 
-def _leaving(change: Change, members: Members) -> str | None:
-    """Returns the id of the node that a change removes, if any. Raises MembersError if that node cannot be removed."""
+def _leaving(change: Change, members: Members) -> ClusterMember | None:
+    """Returns the node that a change removes, if any. Raises MembersError if that node cannot be removed."""
     if not isinstance(change, RemoveNode):
         return None
     node = members.named(change.node.name)
     members.without_node(node.id)
-    return node.id
+    return node

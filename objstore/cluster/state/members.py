@@ -5,7 +5,7 @@ Every node has the same file. Only the coordinator changes it, and its agent dis
 An address is the exception, which each node changes for itself while it is stopped (cluster/formation/readdressing.py).
 
     {"cluster": 32 hex, "term": 1, "version": 4, "holder": node id, "rsync_port": 6203, "weights_by_size": true,
-     "nodes": [
+     "key_generation": 0, "nodes": [
         {"id": 16 hex, "name": "n1", "zone": "z1", "zone_number": 1, "ip": "10.0.0.1", "agent_port": 6199,
          "fingerprint": SHA-256 of the certificate, "ports": {"object": 6200, "container": 6201, "account": 6202}}]}
 
@@ -74,6 +74,7 @@ class Members:
     weights_by_size: If true, new drives get a weight of 1 per gigabyte. In older clusters all drives weigh the same.
     began_on_one_machine: If true, the cluster was opened (cluster/formation/opening.py). Its nodes replicate without
     rsync, and a new node receives its data only in automatic steps (cluster/rebalance/spreading.py).
+    key_generation: The first generation of the cluster key that no removed node has, or 0 if none has been removed.
     """
 
     cluster: str
@@ -84,6 +85,7 @@ class Members:
     nodes: tuple[ClusterMember, ...]
     weights_by_size: bool = False
     began_on_one_machine: bool = False
+    key_generation: int = 0
 
     @property
     def term_and_version(self) -> MembersVersion:
@@ -154,14 +156,15 @@ class Members:
         position = next((i for i, each in enumerate(self.nodes) if each.id == node.id), len(others))
         return replace(self, version=self.version + 1, nodes=(*others[:position], node, *others[position:]))
 
-    def without_node(self, node_id: str) -> Members:
-        """Removes a node. Raises MembersError if it is the coordinator."""
+    def without_node(self, node_id: str, key_generation: int = 1) -> Members:
+        """Removes a node, which has no key of this generation. Raises MembersError if it is the coordinator."""
         if node_id == self.holder:
             raise MembersError(
                 f"{self.holding.name} is the ring coordinator; first run this on another node: "
                 "objstore node holder --cluster DIR"
             )
-        return replace(self, version=self.version + 1, nodes=tuple(node for node in self.nodes if node.id != node_id))
+        nodes = tuple(node for node in self.nodes if node.id != node_id)
+        return replace(self, version=self.version + 1, nodes=nodes, key_generation=key_generation)
 
     def with_coordinator(self, node_id: str) -> Members:
         """Makes a node the coordinator of the next term. Raises MembersError."""
@@ -303,6 +306,7 @@ def _members(fields: Fields) -> Members:
         nodes=tuple(member_of(each) for each in fields.objects("nodes", NODES_MAX)),
         weights_by_size="weights_by_size" in fields and fields.truth("weights_by_size"),
         began_on_one_machine="began_on_one_machine" in fields and fields.truth("began_on_one_machine"),
+        key_generation=fields.number("key_generation") if "key_generation" in fields else 0,
     )
     for what, values in (
         ("id", [node.id for node in members.nodes]),

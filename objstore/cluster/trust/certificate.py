@@ -11,10 +11,12 @@ import datetime
 import hashlib
 import hmac
 import ssl
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
@@ -73,6 +75,27 @@ def own_fingerprint(etc: Path) -> str:
         raise CertificateError(f"{path}: cannot be read ({error.strerror})") from None
     except ValueError:
         raise CertificateError(f"{path}: expected a certificate in PEM") from None
+
+
+def sign(etc: Path, message: bytes) -> tuple[str, str]:
+    """Returns the certificate in a directory, and its hexadecimal signature of a message. Raises CertificateError."""
+    try:
+        key = serialization.load_pem_private_key((etc / KEY_FILE).read_bytes(), None)
+        if not isinstance(key, ec.EllipticCurvePrivateKey):
+            raise ValueError("it is no elliptic curve key")
+        return (etc / CERTIFICATE_FILE).read_text(encoding="ascii"), key.sign(message, ec.ECDSA(hashes.SHA256())).hex()
+    except (OSError, ValueError, TypeError) as error:
+        raise CertificateError(f"{etc / KEY_FILE}: cannot be used ({error})") from None
+
+
+def signer_of(pem: str, signature: str, message: bytes) -> str:
+    """Verifies the result of sign(). Returns the fingerprint of the certificate, or "" if it has not signed this."""
+    with suppress(ValueError, InvalidSignature, UnsupportedAlgorithm, x509.InvalidVersion):
+        found = x509.load_pem_x509_certificate(pem.encode())
+        if isinstance(key := found.public_key(), ec.EllipticCurvePublicKey):
+            key.verify(bytes.fromhex(signature), message, ec.ECDSA(hashes.SHA256()))
+            return fingerprint_of(found.public_bytes(serialization.Encoding.DER))
+    return ""
 
 
 def client_context() -> ssl.SSLContext:

@@ -7,9 +7,9 @@ DIR/etc/cluster.key (mode 0600) has one of these forms:
     <64 hex> LF generation 2 replaced <64 hex>     the first key signs; the second is the old key, still accepted
     <64 hex> LF generation 2 settled               the old key has been discarded
 
-A rotation passes through the phases in this order, and a node enters a phase only after all nodes have confirmed the
-previous one (cluster/agent/key_rotation.py). Any two nodes therefore accept each other's signatures throughout. States
-are ordered by (generation, phase).
+A rotation passes through the phases in this order, and a node enters a phase only after all running nodes have
+confirmed the previous one (cluster/agent/key_rotation.py). Any two of them therefore accept each other's signatures
+throughout. States are ordered by (generation, phase).
 """
 
 from __future__ import annotations
@@ -141,13 +141,16 @@ class ClusterKeyStore:
     def accepted(self) -> Sequence[bytes]:
         return self._current.accepted
 
-    def adopt(self, new: ClusterKey) -> bool:
-        """Durably stores a later state of the key. Returns False if the state is not newer. Raises KeyRefused or
-        OSError."""
+    def adopt(self, new: ClusterKey, *, may_skip: bool = False) -> bool:
+        """Durably stores a later state of the key. Returns False if the state is not newer.
+
+        may_skip: The state need not share a key with the current one, because a pinned member has sent it.
+        Raises KeyRefused or OSError.
+        """
         with self._lock:
             if new.version <= self._current.version:
                 return False
-            if not set(new.accepted) & set(self._current.accepted):
+            if not may_skip and set(new.accepted).isdisjoint(self._current.accepted):
                 raise KeyRefused(
                     f"a key of generation {new.generation} is refused, because it does not continue the local key of "
                     f"generation {self._current.generation}; copy {self._path} from another node"

@@ -21,6 +21,7 @@ import zlib
 from dataclasses import dataclass, field
 
 PREFIX = "objstore-join-"
+VARIABLE = "OBJSTORE_JOIN_TOKEN"
 SECRET_BYTES = 16
 _VERSION = 1
 _HEAD = struct.Struct("!B4s16s32s")

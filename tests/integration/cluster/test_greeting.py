@@ -9,7 +9,15 @@ from wsgiref.simple_server import WSGIRequestHandler, make_server
 import pytest
 
 from objstore.cluster.formation.endpoint import PeerEndpoint
-from objstore.cluster.formation.greeting import PROOF, TARGET, BusyPeer, UnknownPeer, encode_state, greet
+from objstore.cluster.formation.greeting import (
+    PROOF,
+    TARGET,
+    BusyPeer,
+    SecretsRequest,
+    UnknownPeer,
+    encode_state,
+    greet,
+)
 from objstore.cluster.formation.secret import FILE_NAME, PeerKey, read_key, store_key
 from objstore.cluster.setup.node_layout import write_identity
 from objstore.cluster.trust import certificate
@@ -87,7 +95,7 @@ def test_a_server_without_the_secret_is_not_believed_and_cannot_reuse_the_proof(
         return [encode_state(BusyPeer())]
 
     with serving(tmp_path / "stranger", lambda _: stranger) as wrong, serving(tmp_path, endpoint()) as right:
-        assert "without proving" in greet(HOST, wrong.port, KEY, wants_secrets=True).reason
+        assert "without proving" in greet(HOST, wrong.port, KEY, SecretsRequest("b", HOST)).reason
         ((proof, body),) = received
         assert KEY.key.hex() not in proof + body.decode()
         assert exchange(right, "POST", TARGET, {PROOF: proof}, body, timeout_s=30).status == 403

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from objstore.cluster.agent import join
+from objstore.cluster.agent import join, key_rotation
 from objstore.cluster.agent.admission import NodeAdmission
 from objstore.cluster.agent.join import JoinError
 from objstore.cluster.agent.join_draft import DRAFT, load_state
@@ -67,26 +67,29 @@ def test_all_nodes_sign_with_another_key_and_the_old_one_opens_nothing(agents):
 
 
 @pytest.mark.long
-def test_with_a_node_away_no_rotation_begins(agents):
-    agents.nodes[1].stop()
-    before = [key_of(node) for node in agents.nodes]
-    with pytest.raises(CoordinatorRefused, match="start the node, or remove it with"):
-        rotate(agents)
-    assert [key_of(node) for node in agents.nodes] == before
+def test_a_node_that_stays_away_is_passed_over_and_fetches_the_key(agents, monkeypatch):
+    monkeypatch.setattr(key_rotation, "ABSENCE_S", 0)
+    first, second, _ = agents.nodes
+    second.stop()
+    assert "n2 accepts the old key until it reaches another node" in rotate(agents)
+    assert not is_heard_with(agents, key_of(second).signing, first)
+    agents.blocking(second.start().agent.follow_key)
+    assert key_of(second) == key_of(first)
 
 
 @pytest.mark.long
-def test_a_node_that_goes_away_in_the_middle_holds_it_up_and_it_ends_when_it_is_back(agents):
+def test_a_node_that_goes_away_in_the_middle_holds_it_up_and_it_ends_when_it_is_back(agents, monkeypatch):
+    monkeypatch.setattr(key_rotation, "ABSENCE_S", float("inf"))
     first, second, third = agents.nodes
     old = key_of(first).signing
-    first.agent._rotation.begin(first.agent._distribution.key_versions())
+    first.begin_rotation()
     second.stop()
     for _ in range(3):
         first.round()
     assert phases(agents) == [RotationPhase.ANNOUNCED, RotationPhase.SETTLED, RotationPhase.ANNOUNCED]
     # Meanwhile all nodes are accepted, including commands of a node that has only the old key.
     assert is_heard_with(agents, old, first) and is_heard_with(agents, old, third)
-    assert "n2 has not confirmed it yet; the old key stays valid until then" in rotate(agents)
+    assert "n2 has not confirmed it yet" in rotate(agents)
     second.start()
     for _ in range(4):
         first.round()
@@ -97,7 +100,7 @@ def test_a_node_that_goes_away_in_the_middle_holds_it_up_and_it_ends_when_it_is_
 @pytest.mark.long
 def test_agents_that_start_again_in_the_middle_go_on(agents):
     first = agents.nodes[0]
-    first.agent._rotation.begin(first.agent._distribution.key_versions())
+    first.begin_rotation()
     for _ in range(6):
         for node in agents.nodes:
             node.stop()
@@ -110,7 +113,7 @@ def test_agents_that_start_again_in_the_middle_go_on(agents):
 @pytest.mark.long
 def test_a_coordinator_that_took_over_in_the_middle_ends_it(agents):
     first, second, third = agents.nodes
-    first.agent._rotation.begin(first.agent._distribution.key_versions())
+    first.begin_rotation()
     first.round()
     assert key_of(second).phase is RotationPhase.ANNOUNCED
     first.stop()
@@ -125,7 +128,7 @@ def test_a_coordinator_that_took_over_in_the_middle_ends_it(agents):
 @pytest.mark.long
 def test_a_node_that_joins_in_the_middle_has_both_keys(agents):
     first = agents.nodes[0]
-    first.agent._rotation.begin(first.agent._distribution.key_versions())
+    first.begin_rotation()
     fourth = agents.join("z4")
     assert key_of(fourth) == key_of(first)
     for _ in range(4):
@@ -182,7 +185,7 @@ def test_the_old_key_stays_good_for_a_machine_that_is_about_to_join(agents):
     fourth = Joining(agents)
     expected = agents.nodes[0].agent._admission._expected
     expected |= dict.fromkeys(expected, float("inf"))  # However long this test takes.
-    assert "a joining node has not confirmed it yet; the old key stays valid until then" in rotate(agents)
+    assert "a joining node has not confirmed it yet" in rotate(agents)
     agents.nodes[0].round()
     assert phases(agents) == [RotationPhase.REPLACED] * 3
     assert "resuming the interrupted join" in fourth.run()
@@ -233,7 +236,7 @@ def test_a_token_that_was_not_needed_is_not_used_up(agents):
 @pytest.mark.long
 def test_who_has_bought_both_keys_is_not_waited_for_and_joins_afterwards(agents):
     first = agents.nodes[0]
-    first.agent._rotation.begin(first.agent._distribution.key_versions())
+    first.begin_rotation()
     fourth = Joining(agents)
     for _ in range(4):
         first.round()

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from objstore.cluster.agent.key_rotation import KeyRotation
+from objstore.cluster.agent.key_rotation import ABSENCE_S, KeyRotation
 from objstore.cluster.trust.cluster_key import (
     OLDEST,
     ClusterKey,
@@ -19,6 +19,7 @@ from objstore.cluster.trust.cluster_key import (
     parse,
 )
 from objstore.runtime.disk.fs import Fs
+from tests.support.clock import SimClock
 from tests.support.members import make_member, make_members
 
 OLD, NEW, THIRD = bytes(range(32)), bytes(range(1, 33)), bytes(range(2, 34))
@@ -141,7 +142,7 @@ def heard(stamp, *numbers):
 def test_each_state_waits_for_every_node(tmp_path):
     keys, rotation_, done = rotation(tmp_path)
     members = make_members(3)
-    rotation_.begin(heard(OLDEST, 2, 3))
+    rotation_.begin(members, heard(OLDEST, 2, 3))
     announced = keys.current
     assert (announced.phase, announced.signing) == (RotationPhase.ANNOUNCED, OLD)
     for lacking in (
@@ -166,15 +167,38 @@ def test_a_node_that_left_the_members_is_not_waited_for(tmp_path):
     assert rotation_.go_on(make_members(2), heard(ANNOUNCED.version, 2))
 
 
+@pytest.mark.parametrize(
+    ("key", "reported", "is_silent", "waited_s", "goes_on"),
+    [
+        (ANNOUNCED, OLDEST, True, ABSENCE_S - 1, False),
+        (ANNOUNCED, OLDEST, True, ABSENCE_S, True),
+        (ANNOUNCED, OLDEST, False, 100 * ABSENCE_S, False),
+        (REPLACED, ANNOUNCED.version, True, 0, True),
+        (REPLACED, ANNOUNCED.version, False, 100 * ABSENCE_S, False),
+    ],
+)
+def test_only_a_silent_node_is_passed_over(tmp_path, key, reported, is_silent, waited_s, goes_on):
+    clock, members = SimClock(), make_members(2)
+    rotation_ = KeyRotation(ring(tmp_path, key), members.holder, monotonic=clock.monotonic)
+    assert rotation_.awaited(members, heard(reported, 2), []) == ["n2"]
+    clock.advance(waited_s)
+    assert rotation_.go_on(members, heard(reported, 2), [make_member(2).id] * is_silent) is goes_on
+
+
+def test_the_keys_of_a_later_term_supersede_those_of_an_earlier_one(tmp_path):
+    _, rotation_, _ = rotation(tmp_path)
+    assert rotation_.next_generation(make_members(term=2), {}) > rotation_.next_generation(make_members(), {}) + 100
+
+
 def test_one_rotation_at_a_time(tmp_path):
     keys, rotation_, _ = rotation(tmp_path, REPLACED)
-    rotation_.begin({})
+    rotation_.begin(make_members(), {})
     assert keys.current == REPLACED
 
 
 def test_a_new_coordinator_that_had_not_heard_of_a_rotation_begins_a_later_one(tmp_path):
     keys, rotation_, _ = rotation(tmp_path)
-    rotation_.begin(heard(ANNOUNCED.version, 2))
+    rotation_.begin(make_members(), heard(ANNOUNCED.version, 2))
     assert keys.current.version > ANNOUNCED.version
     other = tmp_path / "other"
     other.mkdir()
