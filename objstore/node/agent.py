@@ -205,6 +205,7 @@ class _Rounds:
             # row.
             is_again = self._round(served) and not is_again
             self._attempt(served.follow_key, "cannot confirm the cluster key")
+            self._attempt(served.authority.follow, "cannot maintain the self-signed certificate")
             self._publish_addresses()
             if not is_again:
                 with contextlib.suppress(green.TimedOut):

@@ -9,9 +9,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
+from objstore.cluster.directory import MEMBERS_FILE
 from objstore.cluster.local import self_signed
 from objstore.cluster.local.servers import ServerFile
+from objstore.core.errors import LockTimeout
 from objstore.runtime import green
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.server_certificate import (
     CertificateFacts,
@@ -112,8 +115,11 @@ def _renew(server: ServerFile) -> None:
     files = self_signed.SelfSignedFiles.in_etc(server.swift_dir)
     try:
         if files.is_used_as(server.settings.cert_file):
-            self_signed.renew(files, server.settings.bind_ip, datetime.now(UTC), Fs())
-    except OSError as error:
+            # With several machines, only the agent knows whether this one may create an authority.
+            has_agent = presence.exists(server.swift_dir / MEMBERS_FILE)
+            signer = (lambda request: "") if has_agent else None
+            self_signed.renew(files, server.settings.bind_ip, datetime.now(UTC), Fs(), signer)
+    except (OSError, LockTimeout) as error:
         _log.error("the self-signed certificate cannot be renewed: %s", error)
 
 

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import cast
 
-from objstore.cluster.agent import key_catch_up
+from objstore.cluster.agent import authority, key_catch_up
 from objstore.cluster.agent.admission import TooManyGuesses
 from objstore.cluster.agent.rpc import CONFIG_MAX
 from objstore.cluster.agent.service import Agent
@@ -76,6 +76,9 @@ ROUTES = {
     ("POST", "/v1/steps"): _Route(Agent.pause, _SMALL),
     ("POST", "/v1/rotate"): _Route(Agent.rotate_key, _SMALL),
     ("PUT", "/v1/key"): _Route(Agent.adopt_key, _SMALL),
+    ("POST", "/v1/certificates"): _Route(Agent.sign_certificates, authority.BODY_MAX),
+    ("PUT", "/v1/authority"): _Route(lambda agent, body: agent.authority.receive(body), authority.BODY_MAX),
+    ("POST", "/v1/authority/release"): _Route(lambda agent, body: agent.authority.release(body), 0),
     ("POST", "/v1/here"): _Route(Agent.greet, _SMALL),
     ("POST", "/v1/round"): _Route(Agent.receive_round, _MEMBERS),
     ("POST", "/v1/handover"): _Route(Agent.hand_over, _SMALL),

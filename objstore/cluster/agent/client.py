@@ -10,6 +10,7 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from objstore.cluster.agent.authority import request_certificates
 from objstore.cluster.agent.rpc import (
     PLAN_S,
     REQUEST_TIMEOUT_S,
@@ -22,6 +23,7 @@ from objstore.cluster.agent.rpc import (
 )
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.self_signed import SigningRequest
 from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.rebalance.changes import AddDrives, Change, to_json
 from objstore.cluster.rebalance.local_drives import DriveInspection
@@ -169,6 +171,10 @@ class CoordinatorClient:
     def new_token(self) -> str:
         with self._at_coordinator() as coordinator:
             return self._calls.new_token(coordinator)
+
+    def request_certificates(self, request: SigningRequest) -> str:
+        """The Signer of a node that is not the coordinator."""
+        return request_certificates(self._calls, self.coordinator, request)
 
     def rotate_key(self) -> str:
         """Replaces the cluster key on all nodes, and returns a message that describes the progress."""

@@ -21,14 +21,16 @@ import os
 import shutil
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TypeVar
 
 from objstore.cluster.agent.admission import Applicant
+from objstore.cluster.agent.authority import request_certificates
 from objstore.cluster.agent.join_draft import DRAFT, STATE, JoinState, load_state, save_state, shared_and_members
 from objstore.cluster.agent.rpc import PLAN_S, AgentRefused, AgentRpc, error_of_response
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
+from objstore.cluster.local import self_signed
 from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.cluster.setup import drive_weights, node_layout
 from objstore.cluster.setup.drives import NodeDrives, check_data, check_unused
@@ -51,6 +53,7 @@ from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.http.status import HTTPStatus, is_success
 from objstore.ring.formats.ring_file import read as read_ring
 from objstore.ring.identity.drive_label import DriveLabel, remove_labels
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free
 
@@ -139,9 +142,18 @@ def join(
     return node
 
 
+def other_authority_warning(directory: ClusterDirectory, shared: SharedSecrets) -> str:
+    """Returns a message if the new node's certificate is not from the cluster's authority, or "". Raises OSError."""
+    files = SelfSignedFiles.in_etc(directory.etc)
+    if not (shared.authority and presence.exists(files.names)) or self_signed.shared_files(files) == shared.authority:
+        return ""
+    return f"the key of the cluster's certificate authority is lost, so clients must also trust {files.authority}"
+
+
 def _https_note(directory: ClusterDirectory, shared: SharedSecrets) -> str:
     if shared.authority:
-        return "this node serves HTTPS like the cluster, and clients that trust the cluster's ca.crt accept it"
+        same = "this node serves HTTPS like the cluster, and clients that trust the cluster's ca.crt accept it"
+        return other_authority_warning(directory, shared) or same
     return (
         "this node serves HTTPS like the cluster, but with a self-signed certificate, for which clients must trust "
         f"{SelfSignedFiles.in_etc(directory.etc).authority}; to use your own, restart it with --tls-cert and --tls-key"
@@ -349,7 +361,8 @@ class JoinSteps:
         if plan.proxy_port is not None:
             ip = plan.proxy_ip or node.ip
             proxy = ProxyListener(ip, plan.proxy_port or free_port(ip), plan.proxy_workers, plan.tls_files)
-            node_layout.write_proxy(draft, proxy, state.shared)
+            signer = partial(request_certificates, self._calls, self._coordinator)
+            node_layout.write_proxy(draft, proxy, state.shared, None if members.holder == node.id else signer)
         members_file.write(draft, members, self._fs)
 
     def commit(self) -> None:

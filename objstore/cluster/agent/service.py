@@ -23,6 +23,7 @@ from objstore.cluster.agent.admission import (
     check_host_name,
     readable_format_of,
 )
+from objstore.cluster.agent.authority import AuthorityCustody
 from objstore.cluster.agent.distribution import ROUND_EVERY_S, Distribution
 from objstore.cluster.agent.key_catch_up import KeyCatchUp
 from objstore.cluster.agent.key_rotation import ABSENCE_S, KeyRotation
@@ -173,6 +174,7 @@ class Agent:
             keys, membership.node_id, self._revoke_tokens, lambda: self._admission.is_expecting, clock.monotonic
         )
         self.key_catch_up = KeyCatchUp(directory.etc, membership, keys)
+        self.authority = AuthorityCustody(directory, membership, calls, fs, clock)
         self._distribution = Distribution(
             membership,
             self._coordinator,
@@ -288,6 +290,10 @@ class Agent:
         )
         self._tokens.add(made, int(self._clock.now().seconds))
         return json.dumps({"token": made.text()}).encode()
+
+    def sign_certificates(self, body: bytes) -> bytes:
+        self._refuse_during_removal()
+        return self.authority.sign(body)
 
     def plan(self, body: bytes) -> bytes:
         change, usage = change_of(Fields.parse(body, "body"))
@@ -406,7 +412,10 @@ class Agent:
         # With an outdated key, this node could not tell a lost coordinator from one that refuses it.
         self.key_catch_up.fetch()
         with self._changing:
+            previous = self.membership.members.holding
             text = self._succession.take_over(is_lost=is_lost)
+        if previous.id != self.membership.node_id:
+            text += self.authority.collect(previous, is_lost=is_lost)
         self.wake()
         return json.dumps({"text": text}).encode()
 

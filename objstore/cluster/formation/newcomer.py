@@ -14,7 +14,14 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from objstore.cluster.agent.admission import Applicant
-from objstore.cluster.agent.join import JoinError, JoinPlan, JoinSteps, TokenRejected, redeem_token
+from objstore.cluster.agent.join import (
+    JoinError,
+    JoinPlan,
+    JoinSteps,
+    TokenRejected,
+    other_authority_warning,
+    redeem_token,
+)
 from objstore.cluster.agent.join_draft import DRAFT, JoinState
 from objstore.cluster.agent.rpc import AgentRpc, peer_of
 from objstore.cluster.agent.succession import jump_version
@@ -169,7 +176,7 @@ class Newcomer:
         steps.commit()
         if not presence.exists(late):
             return f"joined the new cluster as node {node.name}"
-        return f"{'rejoined' if known else 'joined'} the cluster as node {node.name}; replication will fill its drives"
+        return self._late_message(f"{'rejoined' if known else 'joined'} the cluster as node {node.name}", state)
 
     def _resume_as_coordinator(self, source: str, states: Mapping[str, PeerState]) -> str:
         """Takes over from this node's former self, as `objstore node holder --lost` would on another node."""
@@ -187,7 +194,11 @@ class Newcomer:
         jump_version(draft, self._fs)
         RingCoordinator(draft, self._fs).rebuild_from_rings()
         steps.commit()
-        return f"rejoined the cluster as node {node.name}, its ring coordinator; replication will fill its drives"
+        return self._late_message(f"rejoined the cluster as node {node.name}, its ring coordinator", state)
+
+    def _late_message(self, done: str, state: JoinState) -> str:
+        warning = other_authority_warning(self._directory, state.shared)
+        return "; ".join(filter(None, (done, "replication will fill its drives", warning)))
 
     def _is_new_in(self, members: Members) -> bool:
         return self._plan.host not in members.addresses()

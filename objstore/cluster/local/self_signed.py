@@ -1,46 +1,73 @@
 """The certificate that `--tls-self-signed` creates for the proxy and the console, in DIR/etc/tls.
 
-    ca.crt, ca.key    a private certificate authority, valid for ten years; clients trust ca.crt
+    ca.crt            a private certificate authority, valid for ten years; clients trust it
+    ca.key            the keys of authorities, each with its certificate; only the ring coordinator has this file
+    cluster-ca.key    the same without `names`, where ca.key may be a file of the operator
     server.crt        the server's certificate, valid for one year, followed by ca.crt
     server.key        its key
+    issued.crt        that certificate and its successors until the authority expires, which are signed in advance
     names             the host names and addresses of --tls-names, one per line
 
 The authority lets the server's certificate be renewed, or reissued for a new address, without any change to clients.
-A node that joins receives it, so that clients trust one file for all nodes.
-A renewal keeps the key, so it replaces a single file and no reader sees a mismatched pair.
+The coordinator signs for the other nodes (cluster/agent/authority.py), so that clients trust one file for all of them.
+A renewal keeps the key, so it replaces a single file and no reader sees a mismatched pair. Every change locks the
+folder, because the proxy, the agent and commands all make them.
 """
 
 from __future__ import annotations
 
 import ipaddress
 import re
-import secrets
 import socket
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
-from datetime import datetime, timedelta
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from datetime import datetime
 from pathlib import Path
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from objstore.cluster.local.tls_authority import (
+    TlsAuthority,
+    authorities_in,
+    authorities_text,
+    certificates_in,
+    certificates_text,
+    is_fresh,
+    is_issued_by,
+    key_text,
+    keys_in,
+    names_of,
+    new_key,
+)
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.runtime.net.server_certificate import certificate_names, is_ip_address
+from objstore.runtime.net.server_certificate import is_ip_address
 
-AUTHORITY_LIFETIME = timedelta(days=3650)
-LIFETIME = timedelta(days=365)
-RENEW_BEFORE = timedelta(days=30)
-_BACKDATED = timedelta(days=1)
-"""A client whose clock is behind must accept a new certificate."""
 _DNS_NAME = re.compile(r"(\*\.)?[a-z0-9_]([a-z0-9_-]{0,62})(\.[a-z0-9_][a-z0-9_-]{0,62})*")
 _NAME_LENGTH_MAX = 253
-_PEM = serialization.Encoding.PEM
+_LOCK_S = 15.0
+"""The lock is held during a request to the coordinator."""
+
+
+@dataclass(frozen=True, slots=True)
+class SigningRequest:
+    """A node's request for certificates.
+
+    authority: Its ca.crt, or "".
+    may_switch: Whether another authority may sign if the key of that one is missing. Clients would have to be told.
+    """
+
+    key: ec.EllipticCurvePublicKey
+    names: tuple[str, ...]
+    authority: str
+    may_switch: bool
+
+
+Signer = Callable[[SigningRequest], str]
+"""Returns the result of sign() on the coordinator."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,8 +97,21 @@ class SelfSignedFiles:
         return self.directory / "ca.key"
 
     @property
+    def cluster_authority_key(self) -> Path:
+        return self.directory / "cluster-ca.key"
+
+    @property
+    def issued(self) -> Path:
+        return self.directory / "issued.crt"
+
+    @property
     def names(self) -> Path:
         return self.directory / "names"
+
+    def authority_keys(self) -> list[Path]:
+        """Returns the existing files with keys of authorities, except for any that the operator has put there."""
+        own = [self.authority_key] if presence.exists(self.names) else []
+        return [path for path in (*own, self.cluster_authority_key) if presence.exists(path)]
 
     def is_used_as(self, cert_file: str) -> bool:
         """Returns whether a cert_file setting names this certificate, and not one that the operator has put there."""
@@ -96,47 +136,153 @@ def set_names(files: SelfSignedFiles, names: Sequence[str] | None, fs: Fs) -> No
 
 
 def shared_files(files: SelfSignedFiles) -> dict[str, str]:
-    """Returns the authority and the names, from which other nodes issue certificates that the same clients accept.
+    """Returns ca.crt and the names, with which a new node requests certificates that the same clients accept.
 
     Raises OSError.
     """
-    return {path.name: path.read_text(encoding="latin-1") for path in _shared_paths(files)}
+    return {path.name: path.read_text(encoding="latin-1") for path in (files.authority, files.names)}
 
 
 def adopt_files(files: SelfSignedFiles, shared: Mapping[str, str], fs: Fs) -> None:
-    """Stores the result of another node's shared_files(). If that is empty, renew() creates a new authority.
-
-    Raises OSError.
-    """
+    """Stores the result of another node's shared_files(), which may be empty. Raises OSError."""
     set_names(files, None, fs)
-    for path in (path for path in _shared_paths(files) if path.name in shared):
-        mode = 0o600 if path == files.authority_key else 0o644
-        fs.replace_file(str(path), shared[path.name].encode("latin-1", "replace"), mode)
+    for path in (path for path in (files.authority, files.names) if path.name in shared):
+        fs.replace_file(str(path), shared[path.name].encode("latin-1", "replace"), 0o644)
 
 
-def _shared_paths(files: SelfSignedFiles) -> tuple[Path, ...]:
-    return files.authority, files.authority_key, files.names
+def renew(files: SelfSignedFiles, bind_ip: str, now: datetime, fs: Fs, signer: Signer | None = None) -> bool:
+    """Installs a certificate that has all names and is far from expiry, and returns whether it has changed.
 
-
-def renew(files: SelfSignedFiles, bind_ip: str, now: datetime, fs: Fs) -> bool:
-    """Issues a certificate unless the existing one has all names and is far from expiry, and returns whether it did.
-
-    Raises OSError.
+    signer: Signs if this node lacks the key of its authority. With None, the node may create an authority.
+    A node leaves its authority only if it has no certificate for the operator's names, and not for a new address.
+    Raises OSError, LockTimeout or the errors of the signer, after it has installed the best certificate that it has.
     """
-    names = _names([*files.names.read_text(errors="replace").split(), *_machine_names(bind_ip)])
-    authority_key, key = _key(files.authority_key, fs), _key(files.key, fs)
-    authority = _if_current(files.authority, authority_key, now)
+    with _locked(files, fs):
+        required = _names(files.names.read_text(errors="replace").split())
+        names, key = _names([*required, *_machine_names(bind_ip)]), _server_key(files, fs).public_key()
+        is_changed = _install(files, key, now, fs)
+        covered = {name for each in _usable(files, files.issued, key, now)[:1] for name in names_of(each)}
+        # Names that are no longer needed are dropped when the next certificate is due.
+        if covered == set(names) or (covered > set(names) and not is_changed):
+            return is_changed
+        may_switch = not any(names_of(each) >= set(required) for each in _usable(files, files.certificate, key, now))
+        request = SigningRequest(key, tuple(names), _text(files.authority), may_switch)
+        if signer is None:
+            signed = _sign(files, request, now, fs)
+        else:
+            signed = _sign(files, replace(request, may_switch=False), now, fs) or signer(request)
+        if chain := certificates_in(signed):
+            fs.replace_file(str(files.issued), certificates_text(chain[1:]).encode())
+            fs.update_file(str(files.authority), certificates_text(chain[:1]).encode())
+        return _install(files, key, now, fs) or is_changed
+
+
+def can_serve(files: SelfSignedFiles, now: datetime) -> bool:
+    """Returns whether the node has a certificate for its key that has not expired. Raises OSError."""
+    keys = [key.public_key() for key in keys_in(_text(files.key))]
+    found = certificates_in(_text(files.certificate))[:1]
+    return any(each.public_key() in keys and now < each.not_valid_after_utc for each in found)
+
+
+def sign(files: SelfSignedFiles, request: SigningRequest, now: datetime, fs: Fs) -> str:
+    """Returns an authority and its certificates for another node in PEM, or "" if no authority may sign them.
+
+    Raises OSError or LockTimeout, as do the next two functions.
+    """
+    with _locked(files, fs):
+        return _sign(files, request, now, fs)
+
+
+def add_authorities(files: SelfSignedFiles, text: str, fs: Fs) -> None:
+    """Durably stores the keys that another node gives up."""
+    with _locked(files, fs):
+        held = _authorities(files)
+        if new := [each for each in authorities_in(text) if each not in held]:
+            _store_authorities(files, [*held, *new], fs)
+
+
+def give_up_authorities(files: SelfSignedFiles, send: Callable[[str], None], fs: Fs) -> None:
+    """Deletes the keys of authorities after `send` has returned.
+
+    The lock spans both steps. If the keys came back in between, as after two handovers, both nodes would delete them.
+    """
+    with _locked(files, fs):
+        send(authorities_text(_authorities(files)))
+        for path in files.authority_keys():
+            fs.unlink(str(path))
+        fs.sync_directory(str(files.directory))
+
+
+def lacks_authority_key(files: SelfSignedFiles) -> bool:
+    """Returns whether the node has a self-signed authority for which it cannot sign. Raises OSError."""
+    own = certificates_in(_text(files.authority)) if presence.exists(files.names) else []
+    return bool(own) and all(each.certificate != own[0] for each in _authorities(files))
+
+
+@contextmanager
+def _locked(files: SelfSignedFiles, fs: Fs) -> Iterator[None]:
+    fs.make_directories(str(files.directory))
+    with fs.lock_directory(str(files.directory), _LOCK_S):
+        yield
+
+
+def _sign(files: SelfSignedFiles, request: SigningRequest, now: datetime, fs: Fs) -> str:
+    held = _authorities(files)
+    fresh = {each.certificate: each for each in held if is_fresh(each.certificate, now)}
+    choices = certificates_in(request.authority)
+    if request.may_switch:
+        choices += [*certificates_in(_text(files.authority)), *fresh]
+    authority = next((fresh[each] for each in choices if each in fresh), None)
     if authority is None:
-        authority = _new_authority(authority_key, now)
-        fs.replace_file(str(files.authority), authority.public_bytes(_PEM))
-    current = _if_current(files.certificate, key, now)
-    if current is not None and set(names) <= set(certificate_names(str(files.certificate))):
-        with suppress(ValueError, InvalidSignature):
-            current.verify_directly_issued_by(authority)
-            return False
-    certificate = _new_certificate(names, key, authority, authority_key, now)
-    fs.replace_file(str(files.certificate), certificate.public_bytes(_PEM) + authority.public_bytes(_PEM))
-    return True
+        if not request.may_switch:
+            return ""
+        authority = TlsAuthority.new(now)
+        _store_authorities(files, [authority, *held], fs)
+    return certificates_text([authority.certificate, *authority.issue(request.names, request.key, now)])
+
+
+def _authorities(files: SelfSignedFiles) -> list[TlsAuthority]:
+    # Before release 0.7, the certificate was only in ca.crt.
+    own = certificates_text(certificates_in(_text(files.authority)))
+    return list(dict.fromkeys(each for path in files.authority_keys() for each in authorities_in(_text(path) + own)))
+
+
+def _store_authorities(files: SelfSignedFiles, authorities: Sequence[TlsAuthority], fs: Fs) -> None:
+    path = files.authority_key if presence.exists(files.names) else files.cluster_authority_key
+    fs.replace_file(str(path), authorities_text(authorities).encode(), mode=0o600)
+
+
+def _install(files: SelfSignedFiles, key: ec.EllipticCurvePublicKey, now: datetime, fs: Fs) -> bool:
+    """Copies the certificate for the present time from issued.crt, and returns whether server.crt has changed."""
+    usable = _usable(files, files.issued, key, now)
+    text = certificates_text([*usable[:1], *certificates_in(_text(files.authority))])
+    if is_outdated := bool(usable) and text != _text(files.certificate):
+        fs.replace_file(str(files.certificate), text.encode())
+    return is_outdated
+
+
+def _usable(
+    files: SelfSignedFiles, path: Path, key: ec.EllipticCurvePublicKey, now: datetime
+) -> list[x509.Certificate]:
+    """Returns the certificates in a file that belong to the key and to ca.crt, and need no renewal."""
+    found = [each for each in certificates_in(_text(path)) if each.public_key() == key and is_fresh(each, now)]
+    authorities = certificates_in(_text(files.authority))
+    return [each for each in found if any(is_issued_by(each, authority) for authority in authorities)]
+
+
+def _server_key(files: SelfSignedFiles, fs: Fs) -> ec.EllipticCurvePrivateKey:
+    """Returns the server's key, which is created if it is missing or damaged."""
+    if keys := keys_in(_text(files.key)):
+        return keys[0]
+    fs.replace_file(str(files.key), key_text(key := new_key()).encode(), mode=0o600)
+    return key
+
+
+def _text(path: Path) -> str:
+    try:
+        return path.read_text(encoding="ascii", errors="ignore")
+    except FileNotFoundError:
+        return ""
 
 
 def _machine_names(bind_ip: str) -> list[str]:
@@ -150,78 +296,3 @@ def _names(candidates: Iterable[str]) -> list[str]:
         with suppress(ValueError):
             names.append(normalized_name(candidate))
     return list(dict.fromkeys(names))
-
-
-def _key(path: Path, fs: Fs) -> ec.EllipticCurvePrivateKey:
-    """Returns the key in a file, which is created if it is missing or damaged."""
-    with suppress(FileNotFoundError, ValueError, TypeError):
-        found = serialization.load_pem_private_key(path.read_bytes(), None)
-        if isinstance(found, ec.EllipticCurvePrivateKey):
-            return found
-    key = ec.generate_private_key(ec.SECP256R1())
-    pem = key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-    fs.replace_file(str(path), pem, mode=0o600)
-    return key
-
-
-def _if_current(path: Path, key: ec.EllipticCurvePrivateKey, now: datetime) -> x509.Certificate | None:
-    """Returns the certificate in a file if it belongs to the key and needs no renewal."""
-    try:
-        found = x509.load_pem_x509_certificates(path.read_bytes())[0]
-    except FileNotFoundError, ValueError:
-        return None
-    is_valid = found.not_valid_before_utc <= now < found.not_valid_after_utc - RENEW_BEFORE
-    return found if is_valid and found.public_key() == key.public_key() else None
-
-
-def _new_authority(key: ec.EllipticCurvePrivateKey, now: datetime) -> x509.Certificate:
-    # A client may trust the authorities of several clusters, and looks them up by name.
-    name = f"objstore local authority {secrets.token_hex(4)}"
-    usage = x509.KeyUsage(
-        digital_signature=False, content_commitment=False, key_encipherment=False, data_encipherment=False,
-        key_agreement=False, key_cert_sign=True, crl_sign=True, encipher_only=False, decipher_only=False,
-    )  # fmt: skip
-    return (
-        _builder(name, key, now, now + AUTHORITY_LIFETIME)
-        .issuer_name(_subject(name))
-        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-        .add_extension(usage, critical=True)
-        .sign(key, hashes.SHA256())
-    )
-
-
-def _new_certificate(
-    names: Sequence[str],
-    key: ec.EllipticCurvePrivateKey,
-    authority: x509.Certificate,
-    authority_key: ec.EllipticCurvePrivateKey,
-    now: datetime,
-) -> x509.Certificate:
-    alternatives = [
-        x509.IPAddress(ipaddress.ip_address(name)) if is_ip_address(name) else x509.DNSName(name) for name in names
-    ]
-    return (
-        _builder("objstore", key, now, min(now + LIFETIME, authority.not_valid_after_utc))
-        .issuer_name(authority.subject)
-        .add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
-        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
-        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(authority_key.public_key()), critical=False)
-        .sign(authority_key, hashes.SHA256())
-    )
-
-
-def _builder(name: str, key: ec.EllipticCurvePrivateKey, now: datetime, until: datetime) -> x509.CertificateBuilder:
-    return (
-        x509.CertificateBuilder()
-        .subject_name(_subject(name))
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(now - _BACKDATED)
-        .not_valid_after(until)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
-    )
-
-
-def _subject(name: str) -> x509.Name:
-    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])

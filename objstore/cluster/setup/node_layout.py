@@ -19,7 +19,7 @@ from pathlib import Path
 
 from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.local import self_signed
-from objstore.cluster.local.self_signed import SelfSignedFiles
+from objstore.cluster.local.self_signed import SelfSignedFiles, Signer
 from objstore.cluster.setup import ini_templates
 from objstore.cluster.setup.drives import NodeDrives
 from objstore.cluster.setup.ini_defaults import set_defaults
@@ -166,19 +166,20 @@ def write_node(draft: Path, node: ClusterMember, members: Members, drives: NodeD
         write_new(draft / node.name / f"{kind}-server.conf", text, 0o644)
 
 
-def write_proxy(draft: Path, proxy: ProxyListener, shared: SharedSecrets) -> None:
+def write_proxy(draft: Path, proxy: ProxyListener, shared: SharedSecrets, signer: Signer | None = None) -> None:
+    """signer: Requests certificates from the coordinator. It is None on the coordinator itself."""
     encryption = shared.encryption if shared.keymaster else None
     if shared.keymaster:
         write_new(draft / KEYMASTER_FILE, shared.keymaster, 0o600, encoding="latin-1")
     text = ini_templates.proxy_conf(proxy.ip, proxy.port, proxy.workers, shared.tempauth, encryption)
     write_new(draft / "proxy-server.conf", text, 0o600)
-    paths = proxy.tls_files or (_self_signed(draft, proxy.ip, shared) if shared.is_https else ("", ""))
+    paths = proxy.tls_files or (_self_signed(draft, proxy.ip, shared, signer) if shared.is_https else ("", ""))
     set_defaults(draft / "proxy-server.conf", dict(zip(("cert_file", "key_file"), paths, strict=True)))
 
 
-def _self_signed(draft: Path, bind_ip: str, shared: SharedSecrets) -> tuple[str, str]:
-    """Issues a certificate, and returns the values of cert_file and key_file."""
+def _self_signed(draft: Path, bind_ip: str, shared: SharedSecrets, signer: Signer | None) -> tuple[str, str]:
+    """Obtains a certificate, and returns the values of cert_file and key_file."""
     files = SelfSignedFiles.in_etc(draft)
     self_signed.adopt_files(files, shared.authority, Fs())
-    self_signed.renew(files, bind_ip, datetime.now(UTC), Fs())
+    self_signed.renew(files, bind_ip, datetime.now(UTC), Fs(), signer)
     return f"%(here)s/{files.certificate.relative_to(draft)}", f"%(here)s/{files.key.relative_to(draft)}"

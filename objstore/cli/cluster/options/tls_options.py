@@ -10,9 +10,11 @@ import argparse
 import os
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 from objstore.cli.terminal import USAGE, CommandError
+from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import self_signed
 from objstore.cluster.local.self_signed import SelfSignedFiles
@@ -20,6 +22,7 @@ from objstore.cluster.setup.ini_defaults import set_defaults
 from objstore.config.comments import has_comment
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT, read_ini
+from objstore.core.errors import DomainError, LockTimeout
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.server_certificate import UnusableCertificate, load_pair
@@ -89,6 +92,8 @@ def apply(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:
                 _keep_self_signed(directory, files)
     except OSError as error:
         raise CommandError(f"{error.filename}: cannot set up HTTPS ({error.strerror})") from None
+    except LockTimeout as error:
+        raise CommandError(f"cannot set up HTTPS: {error}") from None
 
 
 def _path(text: str) -> str:
@@ -129,7 +134,13 @@ def _keep_self_signed(directory: ClusterDirectory, files: SelfSignedFiles) -> No
 
 
 def _renew(directory: ClusterDirectory, files: SelfSignedFiles) -> None:
-    self_signed.renew(files, _setting(directory.proxy_conf, "bind_ip"), datetime.now(UTC), Fs())
+    renew = partial(self_signed.renew, files, _setting(directory.proxy_conf, "bind_ip"), datetime.now(UTC), Fs())
+    # A node must start on a full disk, and without the coordinator. Its proxy and its agent try again, and log why.
+    with suppress(DomainError, OSError):
+        client = connect(directory) if is_multi_node(directory) else None
+        renew(None if client is None or client.is_coordinator else client.request_certificates)
+    if not self_signed.can_serve(files, datetime.now(UTC)):
+        renew(None)
 
 
 def _setting(conf: Path, key: str) -> str:

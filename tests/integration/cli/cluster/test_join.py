@@ -258,15 +258,15 @@ def test_a_machine_that_joins_serves_the_scheme_of_the_store_unless_the_operator
         own = SelfSignedFiles.in_etc(directory.etc)
         assert own.is_used_as(cert_file(directory)) and own.certificate.read_bytes().endswith(authority)
         assert {"127.0.0.3", "storage.example.com"} <= set(certificate_names(cert_file(directory)))
-        assert own.authority_key.stat().st_mode & 0o777 == 0o600
+        assert not own.authority_key.exists()
         directory, _ = joined(agents, 4, "--no-tls")
         assert cert_file(directory) == "" and not (directory.etc / "tls").exists()
 
-        # The operator's own key never leaves its node, and neither does an authority that is no longer in use.
+        # The operator's own key never leaves its node.
         operators = "--tls-cert", own.certificate, "--tls-key", own.key
         serve_https(first, *operators)
         directory, output = joined(agents, 5)
-        assert SelfSignedFiles.in_etc(directory.etc).authority.read_bytes() != authority
+        assert SelfSignedFiles.in_etc(directory.etc).key.read_bytes() != own.key.read_bytes()
         assert cert_file(directory) and "restart it with --tls-cert" in output
         assert cert_file(joined(agents, 6, *operators)[0]) == str(own.certificate)
 
@@ -283,7 +283,7 @@ def test_the_doctor_warns_of_a_node_that_offers_plain_http_beside_https(tmp_path
         expected = "the store uses HTTPS on n1, but plain HTTP with the same keys on n2"
         assert warnings(first) == warnings(second) == [expected]
         assert f"warning: tls: {expected}" in agents.blocking(objstore, "doctor", second.directory.root)[1]
-        serve_https(second.directory, "--tls-self-signed")
+        agents.blocking(serve_https, second.directory, "--tls-self-signed")
         assert warnings(second) == []
 
 
