@@ -9,15 +9,16 @@ import hmac
 import logging
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
+from objstore.client.site_role_check import SiteRoleCheck
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.inifile import IniFile
 from objstore.config.site import ACTIVE, LEAVING, SITE_PATH, STANDBY, SiteFile, SitePairing
-from objstore.core.errors import ClientDisconnected, DomainError
+from objstore.config.site_roles import SiteRole
+from objstore.core.errors import ClientDisconnected
 from objstore.core.format_conversion import CONVERT, FORMATS, STATE
 from objstore.core.http.headers import environ_key
 from objstore.core.replicas import SHARED_BEFORE, SITE_PEER
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 _READS = frozenset({"GET", "HEAD", "OPTIONS"})
 _CONVERSIONS = frozenset(f"{CONVERT}={each}" for each in (*FORMATS, STATE))
 _TOKENS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_SERVICE_TOKEN")
-_FIRST_CHECK_S, _IDLE_S = 2.0, 1.0
+_IDLE_S = 1.0
 _THREADS, _SKEW_S = 3, 900
 _SIGNATURE, _XML = environ_key(SIGNATURE_HEADER), "application/xml"
 _UNSIGNED = b"<Error><Code>AccessDenied</Code><Message>The pairing is unknown, or the clocks differ.</Message></Error>"
@@ -52,8 +53,7 @@ class SiteGuard:
         self._file = SiteFile(directory.etc)
         self._threads = green.ThreadPool(_THREADS)
         self._store: SiteStore | None = None
-        self._first_check: green.Task | None = None
-        self._superseded_epoch = -1
+        self._role_check = SiteRoleCheck()
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if _SIGNATURE in environ:
@@ -75,10 +75,7 @@ class SiteGuard:
             return self._app(kept, start_response)
         if environ["PATH_INFO"].startswith("/minio/") and self._refusals.changes_only_identities(environ):
             return self._app(environ, start_response)
-        if pairing.role == ACTIVE:
-            self._first_check = self._first_check or green.spawn(self._threads.run, self._check_other, pairing)
-            self._first_check.join()
-        if pairing.role != ACTIVE or pairing.epoch == self._superseded_epoch:
+        if self._role_check.refuses_writes(pairing):
             return self._refusals.refuse(environ, start_response, _refusal(pairing))
         response = call(self._app, environ)
         # A planned switch waits only for the writes that were acknowledged before the pause.
@@ -94,37 +91,34 @@ class SiteGuard:
 
         return SiteRefusals(self._app, self._ini)
 
-    def _check_other(self, pairing: SitePairing) -> None:
-        """Asks the other site before the first write, because it may have taken over while this one was down."""
-        from objstore.admin.site import channel, roles
-
-        with suppress(DomainError):
-            other = roles.SiteRole(*channel.call(pairing, {"do": "role"}, _FIRST_CHECK_S)["role"])
-            self._superseded_epoch = pairing.epoch if roles.is_superseded(pairing, other) else -1
-
     def _answer(self, environ: Environ, pairing: SitePairing) -> Response:
         if not pairing.secret:
             return Response(HTTPStatus.FORBIDDEN)
-        from objstore.admin.site import channel
+        from objstore.client import site_messages
 
         length = environ.get("CONTENT_LENGTH") or ""
-        if not (length.isdigit() and len(length) < 9 and int(length) <= channel.REQUEST_BYTES_MAX):
+        if not (length.isdigit() and len(length) < 9 and int(length) <= site_messages.REQUEST_BYTES_MAX):
             return Response(HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
-        request = channel.unseal(pairing.secret, pairing.cluster, environ["wsgi.input"].read(int(length)))
+        request = site_messages.unseal(pairing.secret, pairing.cluster, environ["wsgi.input"].read(int(length)))
         if request is None:
             return Response(HTTPStatus.FORBIDDEN)
-        body = self._threads.run(partial(self._sealed_reply, pairing, request))
+        if request["do"] == "role":
+            # The other site serves if this takes long, so it needs neither the store nor a thread.
+            body = site_messages.seal(pairing.secret, request["nonce"], {"role": SiteRole.of(pairing, time.time())})
+        else:
+            body = self._threads.run(partial(self._sealed_reply, pairing, request))
         return Response(HTTPStatus.OK, {"content-type": "application/octet-stream"}, body)
 
     def _sealed_reply(self, pairing: SitePairing, request: dict[str, Any]) -> bytes:
-        from objstore.admin.site import channel, operations, rounds, store
+        from objstore.admin.site import operations, rounds, store
+        from objstore.client import site_messages
 
         try:
             self._store = self._store or store.SiteStore(self._directory)
             reply = operations.answer(self._store, pairing, request)
         except rounds.FAILURES as error:
             reply = {"error": str(error)}
-        return channel.seal(pairing.secret, request["nonce"], reply)
+        return site_messages.seal(pairing.secret, request["nonce"], reply)
 
 
 def _is_signed(environ: Environ, pairing: SitePairing) -> bool:

@@ -14,7 +14,8 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from objstore.admin.site import buckets, channel, follower, identities, operations, pairing, store
+from objstore.admin.site import buckets, follower, identities, operations, pairing, store
+from objstore.client import site_messages
 from objstore.cluster.strict_json import Fields
 from objstore.config.site import SITE_ENTRY
 from objstore.node.site import SiteGuard
@@ -54,7 +55,7 @@ def install(request: Callable[[str, str, str, dict, bytes], Response]) -> None:
     identities.ConfigurationItem.read = lambda *_: {}
     follower.is_multi_node = lambda directory: False
     follower.cluster_safeguards = pairing.cluster_safeguards = lambda directory: []
-    channel.exchange_once = lambda address, method, target, headers, body, **_: request(
+    site_messages.exchange_once = lambda address, method, target, headers, body, **_: request(
         address[0], method, target, headers, body
     )
 

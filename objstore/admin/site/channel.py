@@ -1,34 +1,19 @@
-"""The messages between two sites, and the token that lets a cluster join another (doc/formats/site.md).
-
-A request and its response are encrypted and authenticated with the pairing's secret, so they do not rely on TLS.
-"""
+"""Requests to the other site, and the token that lets a cluster join another (doc/formats/site.md)."""
 
 from __future__ import annotations
 
 import base64
-import hmac
 import json
-import secrets
-import ssl
-import time
 import zlib
 from contextlib import suppress
-from functools import lru_cache, partial
-from typing import Any, NamedTuple
-from urllib.parse import urlsplit
-
-from cryptography.fernet import Fernet, InvalidToken
+from typing import NamedTuple
 
 from objstore.admin.site.store import SiteError
-from objstore.client.errors import ChannelError
-from objstore.client.exchange import exchange_once
-from objstore.config.site import SITE_PATH, SitePairing
-from objstore.http.status import HTTPStatus
-from objstore.runtime.net.client_tls import authorities_file, client_context
+from objstore.client import site_messages
+from objstore.client.site_messages import Message as Message
+from objstore.config.site import SitePairing
 
 TOKEN_PREFIX = "objstore-site-"
-REQUEST_BYTES_MAX, _RESPONSE_BYTES_MAX = 1 << 17, 1 << 26
-Message = dict[str, Any]
 
 
 class SiteUnreachable(SiteError):
@@ -53,57 +38,12 @@ class SiteToken(NamedTuple):
         raise SiteError("the token is incomplete or damaged; copy all that objstore site token has printed")
 
 
-def seal(secret: str, purpose: str, message: Message) -> bytes:
-    """purpose: The recipient's cluster ID for a request, and the request's nonce for a response."""
-    return _cipher(secret, purpose).encrypt(zlib.compress(json.dumps(message).encode(), 1))
-
-
-def unseal(secret: str, purpose: str, data: bytes) -> Message | None:
-    try:
-        message: Message = json.loads(zlib.decompress(_cipher(secret, purpose).decrypt(data)))
-    except InvalidToken:
-        return None
-    return message
-
-
 def call(pairing: SitePairing, message: Message, timeout_s: float = 10.0, *, verifies_tls: bool = True) -> Message:
     """Sends a request to the other site, and returns its response. Raises SiteError."""
-    url, nonce = urlsplit(pairing.other_url), secrets.token_hex(16)
-    body, secure = seal(pairing.secret, pairing.other_cluster, {**message, "nonce": nonce}), None
     try:
-        if url.scheme == "https":
-            secure = partial(_context(pairing.authorities, verifies_tls).wrap_socket, server_hostname=url.hostname)
-        address = url.hostname or "", url.port or (443 if secure else 80)
-        response = exchange_once(
-            address,
-            "POST",
-            SITE_PATH,
-            {"Host": url.netloc},
-            body,
-            deadline=time.monotonic() + timeout_s,
-            body_max=_RESPONSE_BYTES_MAX,
-            secure=secure,
-        )
-    except ssl.SSLCertVerificationError as error:
-        advice = "at that site, give its authority with --ca-file, or add the host to --tls-names"
-        raise SiteUnreachable(f"{pairing.other_url}: {error.verify_message.rstrip('.')}; {advice}") from None
-    except (ChannelError, OSError) as error:
-        why = getattr(error, "strerror", None) or str(error) or "timeout"
-        raise SiteUnreachable(f"{pairing.other_url} does not respond ({why})") from None
-    reply = unseal(pairing.secret, nonce, response.body)
-    if reply is None:
-        why = "does not know this pairing or token" if response.status == HTTPStatus.FORBIDDEN else "is not ready"
-        raise SiteUnreachable(f"{pairing.other_url} {why} (status {response.status})")
+        reply = site_messages.send(pairing, message, timeout_s, verifies_tls=verifies_tls)
+    except site_messages.NoSiteReply as error:
+        raise SiteUnreachable(str(error)) from None
     if "error" in reply:
         raise SiteError(f"{pairing.other_url} reports: {reply['error']}")
     return reply
-
-
-def _cipher(secret: str, purpose: str) -> Fernet:
-    return Fernet(base64.urlsafe_b64encode(hmac.digest(secret.encode(), f"message {purpose}".encode(), "sha256")))
-
-
-@lru_cache(maxsize=4)
-def _context(authorities: str, verifies: bool) -> ssl.SSLContext:
-    with authorities_file(authorities) as path:
-        return client_context(path, is_insecure=not verifies)

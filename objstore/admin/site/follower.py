@@ -15,7 +15,6 @@ from typing import Any
 
 from objstore.admin.site import channel
 from objstore.admin.site.objects import SiteObjects
-from objstore.admin.site.roles import SiteRole, role_changes
 from objstore.admin.site.rounds import FAILURES, LeaseLost, SiteRounds
 from objstore.admin.site.safeguards import ENCRYPTS_ALL, cluster_safeguards, take_over_encryption
 from objstore.admin.site.status import describe
@@ -24,6 +23,7 @@ from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.status.site import SUMMARY_FILE
 from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, LEAVING, PAUSED, STANDBY, SitePairing
+from objstore.config.site_roles import SiteRole, role_changes
 
 _RENEWAL_S, _LEASE_S = 5.0, 30.0
 _UNREACHED_NODE_S = 35.0

@@ -14,12 +14,12 @@ from objstore.admin.site.channel import Message
 from objstore.admin.site.handover import CATCH_UP_S, TIMEOUT_ADVICE, Handover
 from objstore.admin.site.objects import SiteObjects
 from objstore.admin.site.pairing import answer_invited, invite, join, leave, unpair
-from objstore.admin.site.roles import SiteRole
 from objstore.admin.site.status import describe, lacking_text, moment
 from objstore.admin.site.store import SiteError, SiteReport, SiteStore, change_pairing, read_pairing
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, SitePairing
+from objstore.config.site_roles import SiteRole
 from objstore.core.rate_limits import RateLimit
 
 ACTIONS = {
@@ -118,10 +118,10 @@ def answer(store: SiteStore, pairing: SitePairing, request: Message) -> Message:
     action = request["do"]
     if pairing.role == INVITING and action in ("inventory", "join"):
         return answer_invited(store, pairing, request)
-    if action in ("role", "hello"):
+    if action == "hello":
         # The role is read first, because an older report could confirm an earlier pause.
         current, now_s = read_pairing(store.directory), time.time()
-        report = asdict(store.report(pairing)) if action == "hello" else None
+        report = asdict(store.report(pairing))
         hurries = now_s < current.hurry_until_s
         return {"role": SiteRole.of(current, now_s), "report": report, "now_s": now_s, "hurries": hurries}
     if action == "shard":

@@ -9,7 +9,6 @@ from objstore.admin.site import channel
 from objstore.admin.site.identities import fill_directory, iam_fields
 from objstore.admin.site.ledger import merged, observed, values_of
 from objstore.admin.site.pairing import _refuse_conflicts
-from objstore.admin.site.roles import SiteRole, role_changes
 from objstore.admin.site.store import SiteError, SiteReport
 from objstore.authz.iam.directory import (
     IamAccessKey,
@@ -19,7 +18,9 @@ from objstore.authz.iam.directory import (
     IamServiceAccount,
     ManagedPolicy,
 )
+from objstore.client import site_messages
 from objstore.config.site import ACTIVE, PAUSED, STANDBY, SitePairing
+from objstore.config.site_roles import SiteRole, role_changes
 from objstore.core.info import ContainerInfo
 from objstore.core.site import followed_headers
 
@@ -119,9 +120,9 @@ def test_of_two_sites_that_became_active_in_one_epoch_only_the_primary_stays():
 
 
 def test_a_message_opens_only_with_its_secret_and_for_its_recipient():
-    sealed = channel.seal("secret", "first", {"key": "visible?"})
-    assert channel.unseal("secret", "first", sealed) == {"key": "visible?"}
-    assert channel.unseal("secret", "second", sealed) is channel.unseal("other", "first", sealed) is None
+    sealed = site_messages.seal("secret", "first", {"key": "visible?"})
+    assert site_messages.unseal("secret", "first", sealed) == {"key": "visible?"}
+    assert site_messages.unseal("secret", "second", sealed) is site_messages.unseal("other", "first", sealed) is None
 
 
 @pytest.mark.parametrize("damage", [lambda text: text[:-6], lambda text: text[1:], lambda text: text * 40])

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from objstore.client.site_role_check import SiteRoleCheck
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import ConfigRecord, write_record
 from objstore.cluster.directory import ClusterDirectory
@@ -38,7 +39,7 @@ storage_domain = s3.test
 @pytest.fixture
 def directory(tmp_path, monkeypatch):
     monkeypatch.setattr(site_config, "CHECK_INTERVAL_S", 0)
-    monkeypatch.setattr(SiteGuard, "_check_other", lambda guard, pairing: None)
+    monkeypatch.setattr(SiteRoleCheck, "_ask", lambda *_: None)
     (tmp_path / "etc").mkdir()
     return ClusterDirectory(tmp_path)
 

@@ -19,12 +19,13 @@ entries, expiry only adds a delete marker, and the proxy orders the upload after
 from __future__ import annotations
 
 import logging
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from objstore.authz.operation import S3Request
 from objstore.authz.removal import REMOVAL_HEADER
 from objstore.authz.request_parser import VERSION_PARAMETER
+from objstore.client.site_role_check import SiteRoleCheck
 from objstore.config.site import SiteFile
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
 from objstore.container.passes.lifecycle.candidate import (
@@ -88,6 +89,7 @@ class LifecycleRemover:
     clock: Clock
     backdate_s: float = BACKDATE_MAX_S
     site: SiteFile | None = None
+    _role_check: SiteRoleCheck = field(default_factory=SiteRoleCheck, init=False)
 
     def read_bucket(self, account: str, name: str, partition: int) -> LifecycleBucket | None:
         """Returns the bucket if it has enabled rules. Raises RulesNotApplied."""
@@ -95,7 +97,7 @@ class LifecycleRemover:
 
     def remove(self, bucket: LifecycleBucket, due: DueRemoval) -> str:
         """Removes a candidate if it is still due, and returns the name of the counter for the outcome."""
-        if self.site is not None and self.site.current().refuses_writes:
+        if self.site is not None and self._role_check.refuses_writes(self.site.current()):
             return PROTECTED
         try:
             return self._remove(CandidateCheck(self, bucket, due))
