@@ -56,7 +56,7 @@ def _one_per_pair(servers: Sequence[ServerFile]) -> list[ServerFile]:
 
 def _renewal(server: ServerFile) -> str:
     if SelfSignedFiles.in_etc(server.swift_dir).is_used_as(server.settings.cert_file):
-        return "objstore up renews it when it starts; if it is running, look for the error in the proxy's log"
+        return "objstore up renews it when it starts; if it is running, see the errors of the proxy and the agent"
     return "replace the certificate and its key, which running servers load within seconds"
 
 

@@ -1,8 +1,8 @@
 """The operations of a node's agent, as methods that take a request body and return a response body.
 
 cluster/agent/app.py authenticates the caller and maps errors to responses, so every caller here is a member, except in
-join(), where it presents a token. The methods block on files, other agents and large rings, and therefore run in native
-threads.
+join(), where it presents a token, and in key_catch_up, which checks its certificate. The methods block on files, other
+agents and large rings, and therefore run in native threads.
 """
 
 from __future__ import annotations
