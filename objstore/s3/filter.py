@@ -312,6 +312,9 @@ def _shown_name(name: str) -> str:
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], WSGIApp]:
     settings = settings_for(S3Settings, global_conf, local_conf)
     capabilities.register("removal_check")
+    capabilities.register(
+        "multipart_uploads", min_part_size=settings.min_segment_size, max_parts=settings.max_upload_part_num
+    )
     if not settings.enabled:
         return lambda app: SwiftTags(SwiftSubresources(app, settings), settings)
     swift_dir = swift_dir_of(global_conf)

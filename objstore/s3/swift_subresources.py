@@ -6,7 +6,7 @@
 
 `key` selects an object, `versionId` one of its versions, and `arn` a destination of replication. The request runs S3's
 own operation and is authorized as that operation's action. Bodies, responses and errors have S3's format.
-s3/operations/console.py adds operations that S3 lacks.
+s3/operations/console.py adds operations that S3 lacks, and s3/token_uploads.py adds multipart uploads.
 
 Changes use POST, because a server without this feature would treat a PUT or DELETE as one of the container itself.
 """
@@ -23,6 +23,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
+from objstore.s3 import token_uploads
 from objstore.s3.auth.authentication import payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.failures import failure_response
@@ -92,6 +93,14 @@ class SwiftSubresources:
         token = environ.get(_TOKEN)
         if not token and PRINCIPAL not in environ:  # The filter has already consumed the token of a role's session.
             raise S3Error("AccessDenied", "The request requires a token in X-Auth-Token.")
+
+        def with_token(child: Environ, start_response: StartResponse) -> Iterable[bytes]:
+            if token:
+                child[_TOKEN] = token  # S3Call.forward() drops the headers of the Swift API.
+            return self._app(child, start_response)
+
+        if query[PARAMETER] == token_uploads.SUBRESOURCE:
+            return token_uploads.upload_response(with_token, environ, self._settings, account, target, query)
         method = _method(environ, query)
         own = _OWN_OPERATIONS.get((method, level(target), query[PARAMETER]))
         s3_query = _selection(query) if own else _s3_query(query)
@@ -99,12 +108,6 @@ class SwiftSubresources:
         environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
         s3_environ = {**environ, "REQUEST_METHOD": method}
         check_headers(s3_environ)
-
-        def with_token(child: Environ, start_response: StartResponse) -> Iterable[bytes]:
-            if token:
-                child[_TOKEN] = token  # S3Call.forward() drops the headers of the Swift API.
-            return self._app(child, start_response)
-
         payload = payload_of(s3_environ, None)
         return operation(S3Call(with_token, s3_environ, target, s3_query, None, payload, self._settings, account))
 

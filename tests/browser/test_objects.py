@@ -1,11 +1,15 @@
 """Containers and objects in the console, as their owner uses them."""
 
+import json
 import os
 import re
 import signal
 
 import pytest
 
+from tests.browser.conftest import KEY
+from tests.s3.client import Client
+from tests.s3.signing import Signer
 from tests.support.cluster import until
 
 NAMES = [
@@ -233,33 +237,49 @@ def test_search_shows_what_begins_so_and_a_folder_is_deleted_with_all_that_is_in
     assert [ask("HEAD", f"/c/{name}")[0] for name in ("docs/1", "docs/sub/2", "banana")] == [404, 404, 200]
 
 
+@pytest.fixture
+def open_uploads(cluster, user):
+    s3 = Client(cluster.address, Signer(user, KEY, "us-east-1"))
+    return lambda: s3.get("/c?uploads").texts("Upload/Key")
+
+
 @pytest.mark.long
-def test_a_large_file_goes_in_pieces_which_are_sent_once_and_go_with_it(owner, ask, tmp_path):
-    data = bytes(range(256)) * 20_000
+def test_a_large_file_becomes_a_multipart_object_and_frees_the_segments_that_it_replaces(
+    owner, ask, open_uploads, tmp_path
+):
+    data = os.urandom((5 << 20) + 7)
     (tmp_path / "film").write_bytes(data)
+    ask("PUT", "/c"), ask("PUT", "/c_segments")
+    ask("PUT", segment := "/c_segments/film/objstore/1-3-3/00000000", body=b"old")
+    assert (
+        ask("PUT", "/c/film", body=json.dumps([{"path": segment}]).encode(), query="?multipart-manifest=put")[0] == 201
+    )
+    owner.goes_to("#/in/c")
+    owner.changes_module("./sending.js", "SIZES", {"whole": 1_000_000, "piece": 5 << 20})
+    owner.chooses([tmp_path / "film"])
+    owner.presses("Replace")
+    owner.sees("1 of 1 file uploaded")
+    assert ask("GET", "/c/film")[2] == data
+    assert json.loads(ask("GET", "/c", query="?format=json")[2])[0]["s3_etag"].endswith('-2"')
+    until(lambda: ask("GET", "/c_segments")[2] == b"", "no segment is left")
+    assert open_uploads() == []
+
+
+@pytest.mark.long
+def test_a_refused_or_cancelled_large_upload_leaves_no_parts(owner, ask, open_uploads, tmp_path):
+    with (tmp_path / "film").open("wb") as file:
+        file.truncate(4 << 30)
     ask("PUT", "/c")
     owner.goes_to("#/in/c")
-    owner.changes_module("./sending.js", "SIZES", {"whole": 1_000_000, "piece": 2_000_000})
+    owner.changes_module("./sending.js", "SIZES", {"piece": 5 << 20})
     owner.chooses([tmp_path / "film"])
-    owner.sees("1 of 1 file uploaded")
-    assert ask("GET", "/c/film")[2] == data
-    assert "x-static-large-object" in ask("HEAD", "/c/film")[1]
-    pieces = ask("GET", "/c_segments", query="?format=json")[2]
-    assert pieces.count(b'"name"') == 3
+    until(open_uploads, "the upload has begun")
     owner.presses("Cancel uploads and close")
-    # The same file again: its pieces are there, and must not go with what it replaces.
+    until(lambda: not open_uploads(), "the cancelled upload is aborted")
+    ask("POST", "/c", headers={"X-Container-Meta-Quota-Bytes": "1000000"})
     owner.chooses([tmp_path / "film"])
-    owner.presses("Replace")
-    owner.sees("1 of 1 file uploaded")
-    assert ask("GET", "/c_segments", query="?format=json")[2] == pieces
-    assert ask("GET", "/c/film")[2] == data
-    owner.presses("Cancel uploads and close")
-    (tmp_path / "film").write_bytes(b"short")
-    owner.chooses([tmp_path / "film"])
-    owner.presses("Replace")
-    owner.sees("1 of 1 file uploaded")
-    assert ask("GET", "/c/film")[2] == b"short"
-    until(lambda: ask("GET", "/c_segments")[2] == b"", "no piece is left")
+    owner.sees("1 failed")
+    until(lambda: not open_uploads(), "the refused upload is aborted")
 
 
 @pytest.mark.long

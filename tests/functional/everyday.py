@@ -6,6 +6,7 @@ import io
 import json
 import socket
 import threading
+import urllib.request
 from contextlib import contextmanager
 
 from objstore.cli.main import main
@@ -28,6 +29,15 @@ class Commands:
         out, err = io.StringIO(), io.StringIO()
         code = main([str(word) for word in words], stdout=out, stderr=err, environ=environ or self.environ)
         return code, out.getvalue(), err.getvalue()
+
+    def with_token(self):
+        """Returns the commands of the same user without S3 credentials, which store large files in segments."""
+        login = {"X-Auth-User": self.environ["ST_USER"], "X-Auth-Key": self.environ["ST_KEY"]}
+        with urllib.request.urlopen(urllib.request.Request(self.environ["ST_AUTH"], headers=login)) as response:
+            url, token = response.headers["x-storage-url"], response.headers["x-auth-token"]
+        commands = Commands("", "", "")
+        commands.environ = {"OS_STORAGE_URL": url, "OS_AUTH_TOKEN": token}
+        return commands
 
     def ok(self, *words):
         """The output of a command that must not fail."""

@@ -139,7 +139,7 @@ def test_public_no_reports_the_access_that_remains(commands, s3, bucket):
 def test_segments_of_large_files_follow_the_public_level(commands, s3, bucket, tmp_path):
     (tmp_path / "big").write_bytes(b"x" * 1_200_000)
     commands.ok("bucket", "set", bucket, "--public")
-    commands.ok("cp", tmp_path / "big", f"objstore:{bucket}", "--segment-size", "1M")
+    commands.with_token().ok("cp", tmp_path / "big", f"objstore:{bucket}", "--segment-size", "1M")
     assert s3("GET", f"/{bucket}/big", user=None) == (200, b"x" * 1_200_000)
     commands.ok("bucket", "set", bucket, "--public", "no")
     assert commands.ok("share", "list", f"{bucket}_segments") == "not shared\n"
@@ -195,7 +195,7 @@ def partly_protected(commands, s3, bucket, tmp_path):
         (tmp_path / folder).mkdir()
         for number in range(count):
             (tmp_path / folder / str(number)).write_bytes(b"x" * (1 if number else 2_200_000))
-    assert commands.copied("-r", tmp_path, f"objstore:{bucket}", "--segment-size", "1M")["copied"] == 25
+    assert commands.with_token().copied("-r", tmp_path, f"objstore:{bucket}", "--segment-size", "1M")["copied"] == 25
     actions = ["s3:PutObject", "s3:DeleteObject", "s3:DeleteObjectVersion"]
     deny = {"Effect": "Deny", "Principal": "*", "Action": actions, "Resource": f"arn:aws:s3:::{bucket}/keep/*"}
     assert s3("PUT", f"/{bucket}?policy", json.dumps({"Version": "2012-10-17", "Statement": [deny]}).encode())[0] < 300

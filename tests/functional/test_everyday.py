@@ -34,6 +34,11 @@ def commands(endpoint):
     return Commands(url, *users["owner"])
 
 
+@pytest.fixture(scope="module")
+def segmenting(commands):
+    return commands.with_token()
+
+
 @pytest.fixture
 def through(endpoint):
     """Commands that go through a relay at an address."""
@@ -142,27 +147,27 @@ def test_a_container_that_is_missing_is_made(commands, owner, tmp_path):
 # Large files
 
 
-def test_a_large_file_goes_in_segments_and_comes_back_whole(commands, owner, bucket, tmp_path):
+def test_a_large_file_goes_in_segments_and_comes_back_whole(segmenting, owner, bucket, tmp_path):
     file = random_file(tmp_path / "big", 3 * SEGMENT + 17)
     words = (file, f"objstore:{bucket}/big", "--segment-size", SEGMENT)
-    assert commands.copied(*words)["copied"] == 1
+    assert segmenting.copied(*words)["copied"] == 1
     answer = owner.head(bucket, "big")
     assert answer.headers["x-static-large-object"].lower() == "true"
     until(lambda: len(owner.names(f"{bucket}_segments")) == 4, "the segments are listed")
-    assert commands.copied(*words)["skipped"] == 1
-    assert commands.copied(f"objstore:{bucket}/big", tmp_path / "back")["copied"] == 1
+    assert segmenting.copied(*words)["skipped"] == 1
+    assert segmenting.copied(f"objstore:{bucket}/big", tmp_path / "back")["copied"] == 1
     assert (tmp_path / "back").read_bytes() == file.read_bytes()
-    assert commands.copied(f"objstore:{bucket}/big", tmp_path / "back")["skipped"] == 1
+    assert segmenting.copied(f"objstore:{bucket}/big", tmp_path / "back")["skipped"] == 1
 
 
-def test_segments_of_what_is_replaced_go_and_those_of_others_stay(commands, owner, bucket, tmp_path):
+def test_segments_of_what_is_replaced_go_and_those_of_others_stay(segmenting, owner, bucket, tmp_path):
     for name in ("big", "other"):
-        commands.ok(
+        segmenting.ok(
             "cp", random_file(tmp_path / name, 2 * SEGMENT), f"objstore:{bucket}/{name}", "--segment-size", SEGMENT
         )
     until(lambda: len(owner.names(f"{bucket}_segments")) == 4, "the segments are listed")
     old = set(owner.names(f"{bucket}_segments"))
-    commands.ok(
+    segmenting.ok(
         "cp", random_file(tmp_path / "big", 2 * SEGMENT + 1), f"objstore:{bucket}/big", "--segment-size", SEGMENT
     )
     others = {name for name in old if name.startswith("other/")}
@@ -171,24 +176,24 @@ def test_segments_of_what_is_replaced_go_and_those_of_others_stay(commands, owne
     assert owner.get(bucket, "big").body == (tmp_path / "big").read_bytes()
 
 
-def test_replacing_a_manifest_keeps_the_segments_of_other_objects_that_it_lists(commands, owner, bucket, tmp_path):
+def test_replacing_a_manifest_keeps_the_segments_of_other_objects_that_it_lists(segmenting, owner, bucket, tmp_path):
     file = random_file(tmp_path / "big", 2 * SEGMENT)
-    commands.ok("cp", file, f"objstore:{bucket}/a/objstore/b", "--segment-size", SEGMENT)
+    segmenting.ok("cp", file, f"objstore:{bucket}/a/objstore/b", "--segment-size", SEGMENT)
     until(lambda: len(owner.names(f"{bucket}_segments")) == 2, "the segments are listed")
     owner.put_manifest(
         f"{bucket}/a", [{"path": f"/{bucket}_segments/{each}"} for each in owner.names(f"{bucket}_segments")]
     )
-    commands.ok("cp", random_file(tmp_path / "small", 1), f"objstore:{bucket}/a")
+    segmenting.ok("cp", random_file(tmp_path / "small", 1), f"objstore:{bucket}/a")
     assert owner.get(bucket, "a").body == (tmp_path / "small").read_bytes()
     assert owner.get(bucket, "a/objstore/b").body == file.read_bytes()
 
 
 @pytest.mark.long
-def test_a_copy_of_a_large_object_outlives_its_source(commands, owner, bucket, tmp_path):
+def test_a_copy_of_a_large_object_outlives_its_source(commands, segmenting, owner, bucket, tmp_path):
     file = random_file(tmp_path / "big", 2 * SEGMENT)
-    commands.ok("cp", file, f"objstore:{bucket}/big", "--segment-size", SEGMENT)
-    assert commands.copied(f"objstore:{bucket}/big", f"objstore:{bucket}/copy")["copied"] == 1
-    assert commands.copied(f"objstore:{bucket}/big", f"objstore:{bucket}/copy")["skipped"] == 1
+    segmenting.ok("cp", file, f"objstore:{bucket}/big", "--segment-size", SEGMENT)
+    assert segmenting.copied(f"objstore:{bucket}/big", f"objstore:{bucket}/copy")["copied"] == 1
+    assert segmenting.copied(f"objstore:{bucket}/big", f"objstore:{bucket}/copy")["skipped"] == 1
     commands.ok("rm", f"{bucket}/big")
     assert owner.get(bucket, "copy").body == file.read_bytes()
     until(
@@ -224,9 +229,9 @@ def test_manifests_of_others_are_read_and_copied_as_what_they_are(commands, owne
     listed(owner, f"{bucket}_segments", [])
 
 
-def test_small_segments_are_fetched_again_from_where_they_broke(commands, through, owner, bucket, tmp_path):
+def test_small_segments_are_fetched_again_from_where_they_broke(segmenting, through, owner, bucket, tmp_path):
     file = random_file(tmp_path / "big", SEGMENT)
-    commands.ok("cp", file, f"objstore:{bucket}/big", "--segment-size", "20K")
+    segmenting.ok("cp", file, f"objstore:{bucket}/big", "--segment-size", "20K")
     with relay(owner.swift.address, after_bytes=200_000, direction="down", times=2) as (address, cuts):
         facts = through(address).copied(f"objstore:{bucket}/big", tmp_path / "back")
     assert (facts["copied"], facts["unverified"], len(cuts)) == (1, 0, 2)
@@ -234,14 +239,14 @@ def test_small_segments_are_fetched_again_from_where_they_broke(commands, throug
 
 
 @pytest.mark.long
-def test_a_version_of_a_large_object_can_still_be_read(commands, owner, bucket, tmp_path):
+def test_a_version_of_a_large_object_can_still_be_read(commands, segmenting, owner, bucket, tmp_path):
     assert owner.post(bucket, headers={"X-Versions-Enabled": "true"}).status == 204
     file = random_file(tmp_path / "big", 2 * SEGMENT)
     words = (file, f"objstore:{bucket}/big", "--segment-size", SEGMENT)
-    commands.ok("cp", *words)
+    segmenting.ok("cp", *words)
     old = file.read_bytes()
     random_file(file, SEGMENT + 1)
-    commands.ok("cp", *words)
+    segmenting.ok("cp", *words)
     commands.ok("rm", f"{bucket}/big")
     answer = until(lambda: of_three(owner.get(bucket, query="versions&format=json")), "all versions are listed")
     oldest = [row for row in answer.json if row["bytes"] == len(old)]
@@ -262,7 +267,7 @@ def user_of_a_folder(commands, url, bucket, tmp_path, may_list):
     commands.ok("iam", "policy", "set", name, document)
     added = json.loads(commands.ok("iam", "user", "add", name, "--policy", name, "--secrets", "--json"))
     try:
-        yield Commands(url, added["access_key"], added["secret_key"])
+        yield Commands(url, added["access_key"], added["secret_key"]).with_token()
     finally:
         commands.ok("iam", "user", "revoke-key", name, added["access_key"])
         commands.ok("iam", "user", "detach", name, name)
@@ -366,17 +371,17 @@ def test_an_upload_that_breaks_is_sent_again(through, owner, bucket, tmp_path):
     assert len(cuts) == 2 and owner.get(bucket, "f").body == file.read_bytes()
 
 
-def test_an_interrupted_large_upload_goes_on_with_its_segments(commands, through, owner, bucket, tmp_path):
+def test_an_interrupted_large_upload_goes_on_with_its_segments(segmenting, through, owner, bucket, tmp_path):
     file = random_file(tmp_path / "big", 4 * SEGMENT)
     words = (file, f"objstore:{bucket}/big", "--segment-size", SEGMENT)
-    commands.ok("cp", *words)
+    segmenting.ok("cp", *words)
     until(lambda: len(owner.names(f"{bucket}_segments")) == 4, "the segments are listed")
     *first, last = sorted(owner.names(f"{bucket}_segments"))
     owner.delete(f"{bucket}_segments", last)
     listed(owner, f"{bucket}_segments", first)
     owner.delete(bucket, "big")
     with relay(owner.swift.address, after_bytes=2 * SEGMENT, direction="up") as (address, cuts):
-        assert through(address).copied(*words)["copied"] == 1
+        assert through(address).with_token().copied(*words)["copied"] == 1
     assert not cuts, "more than the missing segment was sent"
     assert owner.get(bucket, "big").body == file.read_bytes()
 
@@ -539,11 +544,13 @@ def test_stat_shows_what_is_there_and_no_keys(commands, owner, bucket):
     assert "hidden-key" in commands.ok("stat", bucket, "--secrets")
 
 
-def test_rm_asks_and_takes_all_that_is_meant_and_no_more(commands, owner, tmp_path):
+def test_rm_asks_and_takes_all_that_is_meant_and_no_more(commands, segmenting, owner, tmp_path):
     name = owner.new_container()
     for each in ("dir", "dir/a", "dir/b/c", "dir-2", "line\nbreak"):
         owner.upload(name, each)
-    commands.ok("cp", random_file(tmp_path / "big", 2 * SEGMENT), f"objstore:{name}/dir/big", "--segment-size", SEGMENT)
+    segmenting.ok(
+        "cp", random_file(tmp_path / "big", 2 * SEGMENT), f"objstore:{name}/dir/big", "--segment-size", SEGMENT
+    )
     listed(owner, name, ["dir", "dir/a", "dir/b/c", "dir/big", "dir-2", "line\nbreak"])
     code, _, err = commands("rm", "-r", f"{name}/dir")
     assert code == 2 and "add --yes" in err
@@ -684,10 +691,10 @@ def test_an_earlier_version_is_restored(commands, owner, bucket):
     assert owner.get(bucket, "o").body == b"first"
 
 
-def test_sharing_lets_in_and_revoking_shuts_out(commands, owner, swift, endpoint, bucket, tmp_path):
+def test_sharing_lets_in_and_revoking_shuts_out(commands, segmenting, owner, swift, endpoint, bucket, tmp_path):
     stranger = Commands(endpoint[0], *endpoint[1]["stranger"])
     file = random_file(tmp_path / "big", 2 * SEGMENT)
-    commands.ok("cp", file, f"objstore:{bucket}/big", "--segment-size", SEGMENT)
+    segmenting.ok("cp", file, f"objstore:{bucket}/big", "--segment-size", SEGMENT)
     theirs = ("--account", owner.account)
     assert stranger("ls", bucket, *theirs)[0] == 1
     commands.ok("share", "add", bucket, "--to", endpoint[1]["stranger"][0])

@@ -9,7 +9,7 @@ import re
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.moments import add_at_option
 from objstore.cli.objects.progress import ProgressLines
-from objstore.cli.objects.remote import as_of, format_size, printable, with_account
+from objstore.cli.objects.remote import as_of, format_size, has_s3_credentials, printable, with_account
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.location import for_programs
@@ -26,7 +26,7 @@ example:
   objstore cp s3://photos/a s3://archive/b       copy within the cluster, on the server side
 
 Run the same command again to resume an interrupted copy. Files that exist with the same size and checksum are skipped,
-and large files continue with the missing segments or bytes.
+and large files continue with the missing parts or bytes.
 Exit codes: 0 everything was copied; 1 some files could not be copied (each is reported); 130 interrupted by Ctrl-C.
 """
 _ERRORS_SHOWN = 100
@@ -51,7 +51,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--segment-size", type=_size, default=SEGMENT_BYTES, metavar="SIZE",
-        help="upload larger files in segments of this size, such as 500M or 1G (default: 128M)",
+        help="upload larger files in parts of this size, such as 500M or 1G (default: 128M)",
     )  # fmt: skip
     parser.add_argument(
         "--keep-segments", action="store_true", help="keep the segments of large objects that are overwritten"
@@ -73,7 +73,9 @@ def _copy(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
         arguments.recursive,
         arguments.follow,
         arguments.force,
-        UploadOptions(arguments.segment_size, arguments.force, arguments.keep_segments),
+        UploadOptions(
+            arguments.segment_size, arguments.force, arguments.keep_segments, has_s3_credentials(account, terminal)
+        ),
         as_of(account, arguments, terminal).at,
     )
     jobs = CopyPlanner(account, workers, options).jobs(arguments.sources, arguments.destination)

@@ -59,6 +59,11 @@ def with_s3(arguments: argparse.Namespace, terminal: Terminal, run: Callable[[S3
     return with_account(arguments, terminal, run_with_client)
 
 
+def has_s3_credentials(account: Account, terminal: Terminal) -> bool:
+    """Returns whether the login has a key pair, as with_s3() takes it."""
+    return isinstance(account.session.login, PasswordV1) or bool(environment(terminal).get("AWS_ACCESS_KEY_ID"))
+
+
 def as_of(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> Account:
     """Returns the account as of the option --at, and shows how that time was understood."""
     if arguments.at is None:

@@ -15,13 +15,14 @@ from objstore.http.status import HTTPStatus
 
 MTIME = "X-Object-Meta-Mtime"
 """The source file's modification time, in fractional seconds. python-swiftclient and rclone use the same header."""
-_MANIFEST = {"multipart-manifest": "get"}
+_MANIFEST = {"multipart-manifest": "get", "format": "parts"}
 _MD5 = re.compile("[0-9a-f]{32}")
 _SECONDS = re.compile(r"-?[0-9]{1,10}(\.[0-9]{1,12})?", re.ASCII)
 _OWN = frozenset({
     "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
     "x-delete-at", "x-robots-tag",
 })  # fmt: skip
+SWIFT_ONLY = frozenset({"x-delete-at", "x-robots-tag"})
 _META = "x-object-meta-"
 _VERSIONS = ("x-versions-enabled", "x-versions-location", "x-history-location")
 _UNSEEN_CONTAINER = {"x-versions-enabled": "unknown"}
@@ -76,7 +77,7 @@ def head_object(account: Account, place: RemoteLocation) -> RemoteObjectInfo | N
 
 
 def fetch_segments(account: Account, place: RemoteLocation) -> list[ManifestSegment]:
-    """Returns the segments of a static large object. Raises ClientError."""
+    """Returns the segments of a static large object, or all parts of a multipart object. Raises ClientError."""
     return read_manifest(account.get(place.path, _MANIFEST).body)
 
 
@@ -86,6 +87,15 @@ def user_headers(headers: Mapping[str, str]) -> dict[str, str]:
     A copy or a POST loses these headers unless it sends them again.
     """
     return {name: value for name, value in headers.items() if name in _OWN or name.startswith(_META)}
+
+
+def s3_headers(headers: Mapping[str, str]) -> dict[str, str]:
+    """Returns those user_headers() that the creation of a multipart upload can set, with S3's names."""
+    return {
+        f"x-amz-meta-{name.removeprefix(_META)}" if name.startswith(_META) else name: value
+        for name, value in user_headers(headers).items()
+        if name not in SWIFT_ONLY
+    }
 
 
 def container_headers(account: Account, container: str, prefix: str = "") -> Mapping[str, str] | None:

@@ -48,7 +48,7 @@ class CopyPlanner:
         self._options = options
         self._uploader = Uploader(account, workers, options.upload)
         self._downloader = Downloader(self._sources, workers, always=options.always)
-        self._server = ServerCopier(account, workers, always=options.always)
+        self._server = ServerCopier(account, workers, always=options.always, uses_parts=options.upload.uses_parts)
 
     def jobs(self, sources: Sequence[str], destination: str) -> Jobs:
         """Returns the jobs of a copy.

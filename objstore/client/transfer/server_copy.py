@@ -1,26 +1,42 @@
 """The server-side copy of one object within an account. The data does not pass through the client.
 
-A static large object is copied segment by segment and gets its own manifest. Two objects never share segments, so
-deleting one leaves the other intact. Segments from an earlier attempt are not copied again.
+A large object is copied piece by piece, so two objects never share parts or segments. The copy is a multipart object if
+the pieces are valid parts, and otherwise has segments of its own. Pieces from an earlier attempt are not copied again.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from urllib.parse import urlencode
 
 from objstore.client.account import Account
-from objstore.client.errors import ClientError
+from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.location import RemoteLocation
-from objstore.client.transfer.object_info import RemoteObjectInfo, fetch_segments, head_object, user_headers
+from objstore.client.s3 import response_document
+from objstore.client.transfer import multipart
+from objstore.client.transfer.file_content import FileChanged
+from objstore.client.transfer.multipart import MultipartUpload
+from objstore.client.transfer.object_info import (
+    SWIFT_ONLY,
+    RemoteObjectInfo,
+    fetch_segments,
+    head_object,
+    s3_headers,
+    user_headers,
+)
 from objstore.client.transfer.segments import ManifestSegment, segments_prefix
 from objstore.client.transfer.upload import DestinationContainers
 from objstore.client.transfer.workers import JobResult, JobStatus, Workers
 from objstore.core.names import RESERVED
+from objstore.core.version_names import NULL, VERSION_ID
+from objstore.http.status import HTTPStatus
 
 
 class ServerCopier:
-    def __init__(self, account: Account, workers: Workers, *, always: bool = False) -> None:
+    def __init__(self, account: Account, workers: Workers, *, always: bool = False, uses_parts: bool = True) -> None:
+        """uses_parts: As in UploadOptions. The copy of a multipart object is one in any case."""
+        self._uses_parts = uses_parts
         self._account = account
         self._workers = workers
         self._always = always
@@ -42,18 +58,78 @@ class ServerCopier:
             raise ClientError(f"{source}: cannot copy an object onto itself")
         if there is not None and there.is_manifest and not there.is_sure:
             there = head_object(self._account, to)
-        is_same = there is not None and bool(info.etag) and _same(info, there)
+        pieces = fetch_segments(reader, source) if info.is_manifest else []
+        is_same = there is not None and bool(info.etag) and (_same(info, there) or self._has_pieces(to, there, pieces))
         if is_same and not info.is_joined and not self._always:
             return JobResult(JobStatus.SKIPPED, str(source), str(to), info.size_bytes)
         self._workers.progress.resize(info.size_bytes)
         self.containers.ensure(to.container, prefix=to.name)
-        pieces = fetch_segments(reader, source) if info.is_manifest else []
+        if self._are_parts(pieces):
+            self._copy_parts(pieces, source, to, info, is_current=reader is self._account)
+            return JobResult(JobStatus.COPIED, str(source), str(to), info.size_bytes)
         is_whole = not info.is_manifest or is_multipart_object(pieces)
         etag = self._copy(reader, source, to) if is_whole else self._copy_large(pieces, source, to, info)
         is_verified = not info.is_joined and not (is_whole and info.is_manifest)
         if is_verified and etag and etag != info.etag:
             raise ClientError(f"{source}: the object changed during the copy; copy it again")
         return JobResult(JobStatus.COPIED, str(source), str(to), info.size_bytes, is_verified=is_verified)
+
+    def _has_pieces(self, to: RemoteLocation, there: RemoteObjectInfo, pieces: list[ManifestSegment]) -> bool:
+        """Returns whether the destination has these pieces. A multipart object's ETag also depends on their nesting."""
+        if not (there.is_manifest and pieces and there.size_bytes == sum(piece.size_bytes for piece in pieces)):
+            return False
+        etags = [piece.etag for piece in pieces]
+        return all(etags) and etags == [piece.etag for piece in fetch_segments(self._account, to)]
+
+    def _are_parts(self, pieces: list[ManifestSegment]) -> bool:
+        """Returns whether the pieces of a large object can become the parts of a multipart upload."""
+        if not (pieces and (self._uses_parts or is_multipart_object(pieces))):
+            return False
+        least, most = multipart.part_limits(self._account)
+        return (
+            multipart.CAPABILITY in self._account.info
+            and len(pieces) <= most
+            and all(piece.etag and 0 < piece.size_bytes <= multipart.PART_BYTES_MAX for piece in pieces)
+            and all(piece.size_bytes >= least for piece in pieces[:-1])
+        )
+
+    def _copy_parts(
+        self,
+        pieces: list[ManifestSegment],
+        source: RemoteLocation,
+        to: RemoteLocation,
+        info: RemoteObjectInfo,
+        *,
+        is_current: bool,
+    ) -> None:
+        found = info.headers or {}
+        version_id = "" if is_current else found.get(VERSION_ID.lower(), NULL)
+        upload = MultipartUpload(self._account, to, s3_headers(found) | self._tagging(source, version_id), info.etag)
+
+        def one(number: int) -> str:
+            piece = pieces[number - 1]
+            span = range(piece.start, piece.start + piece.size_bytes)
+            if existing.get(number) != piece.etag and upload.copy_part(number, source, version_id, span) != piece.etag:
+                raise FileChanged(f"{source}: the object changed during the copy; copy it again")
+            return piece.etag
+
+        with upload.aborted_if_hopeless():
+            existing = upload.stored_parts()
+            upload.complete(self._workers.pieces(range(1, len(pieces) + 1), one))
+        if not SWIFT_ONLY.isdisjoint(found):
+            self._account.post(to.path, user_headers(found))
+
+    def _tagging(self, source: RemoteLocation, version_id: str) -> dict[str, str]:
+        """Returns the header that gives a copy the tags of its source, as far as the user may read them."""
+        query = {"s3": "tagging", "key": source.name, **({"versionId": version_id} if version_id else {})}
+        try:
+            tags = response_document(self._account.get(f"/{source.container}", query).body, "Tagging").iter("Tag")
+        except RequestRefused as error:
+            if error.status != HTTPStatus.FORBIDDEN:
+                raise
+            return {}
+        text = urlencode([(tag.findtext("Key", ""), tag.findtext("Value", "")) for tag in tags])
+        return {"x-amz-tagging": text} if text else {}
 
     def _copy(self, reader: Account, source: RemoteLocation, to: RemoteLocation) -> str:
         """Copies an object with one request, and returns the ETag of the copy."""

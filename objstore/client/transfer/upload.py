@@ -2,8 +2,9 @@
 
 1. If the destination already has the same size and checksum, the upload is skipped.
 2. A file of up to one segment is sent with its MD5 as the ETag, so that the cluster never stores a corrupted body.
-3. A larger file is sent as segments, several at a time. Segments that an interrupted upload has left with the same MD5
-   are not sent again. The manifest, which lists the segments and their MD5s, follows only if the file is unchanged.
+3. A larger file is sent as the parts of a multipart upload, or else as Swift's segments, several at a time. Those that
+   an interrupted upload has left with the same MD5 are not sent again. The object is stored only if the file is
+   unchanged.
 4. The segments of the replaced object are deleted if this client created them and nothing else can read them. They stay
    if the container may keep versions, or if another client has written the object in the meantime.
 """
@@ -18,15 +19,18 @@ from dataclasses import dataclass
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.location import RemoteLocation
-from objstore.client.transfer import object_info
+from objstore.client.s3 import S3Refused
+from objstore.client.transfer import multipart, object_info
 from objstore.client.transfer.file_content import FileChanged, FileRegion, md5_of
 from objstore.client.transfer.local_tree import LocalFile
+from objstore.client.transfer.multipart import MultipartUpload
 from objstore.client.transfer.object_info import (
     RemoteObjectInfo,
     container_headers,
     fetch_segments,
-    info_of_headers,
+    head_object,
     keeps_versions,
+    s3_headers,
 )
 from objstore.client.transfer.segments import (
     SEGMENT_BYTES,
@@ -51,14 +55,16 @@ _MANIFEST_PUT = {"multipart-manifest": "put"}
 class UploadOptions:
     """The options of an upload.
 
-    segment_bytes: Larger files are split into segments.
+    segment_bytes: Larger files are split into parts or segments.
     always: Uploads a file even if the destination appears to be identical.
     keeps_segments: Keeps the segments of a replaced object.
+    uses_parts: Large files become multipart objects if the cluster offers that.
     """
 
     segment_bytes: int = SEGMENT_BYTES
     always: bool = False
     keeps_segments: bool = False
+    uses_parts: bool = True
 
 
 class DestinationContainers:
@@ -137,6 +143,8 @@ class _Upload:
         old = self._old_segments(container)
         if self._size <= min(self._owner.options.segment_bytes, self._object_bytes_max):
             etag = self._put_whole()
+        elif self._owner.options.uses_parts and multipart.CAPABILITY in self._account.info:
+            etag = self._put_parts()
         else:
             etag = self._put_segments()
         if old:
@@ -180,13 +188,46 @@ class _Upload:
 
     # Large objects
 
+    def _put_parts(self) -> str:
+        """Uploads the file as a multipart object, and returns the manifest_etag() of its parts."""
+        least, most = multipart.part_limits(self._account)
+        if self._size <= min(least, self._object_bytes_max):
+            return self._put_whole()
+        plan = self._plan(least, most, min(multipart.PART_BYTES_MAX, self._object_bytes_max))
+        upload = MultipartUpload(self._account, self._to, s3_headers(self._headers()), plan.prefix)
+        count = self._owner.workers.progress.counter()
+
+        def one(start: int) -> ManifestSegment:
+            number, size = start // plan.segment_bytes + 1, plan.size_at(start)
+            etag = self._hash(start, size)
+            if existing.get(number) == etag:
+                count(size)
+            else:
+                etag = upload.put_part(number, FileRegion(self._descriptor, start, size, count), etag)
+            return ManifestSegment(start, size, etag)
+
+        try:
+            with upload.aborted_if_hopeless():
+                existing = upload.stored_parts()
+                parts = self._owner.workers.pieces(list(plan.starts), one)
+                self._check_unchanged()
+                upload.complete([part.etag for part in parts])
+        except S3Refused as error:
+            self._check_unchanged()
+            # A concurrent copy of the same file shares the upload, and may have completed it.
+            stored = head_object(self._account, self._to) if error.code == "NoSuchUpload" else None
+            if stored is None or not self._is_identical(stored):
+                raise
+            return ""
+        return manifest_etag(parts)
+
     def _put_segments(self) -> str:
         """Uploads the file as a static large object, and returns its ETag."""
         if "slo" not in self._account.info:
             raise ClientError(f"{self._size} bytes is too large for one object, and large objects are not enabled")
         segments = self._to.segments_container
         self._owner.containers.ensure(segments, like=self._to.container, prefix=self._to.name)
-        plan = self._plan()
+        plan = self._plan(1, self._account.limit("slo", "max_manifest_segments", SEGMENTS_MAX), self._object_bytes_max)
         existing = {row.name: row for row in self._account.objects(segments, plan.prefix, is_unseen_empty=True)}
         count = self._owner.workers.progress.counter()
 
@@ -212,21 +253,16 @@ class _Upload:
         self._compare(response.headers, etag)
         return etag
 
-    def _plan(self) -> SegmentPlan:
-        return plan_segments(
-            self._to,
-            self._size,
-            str(self._initial_stat.st_mtime_ns),
-            self._owner.options.segment_bytes,
-            self._account.limit("slo", "max_manifest_segments", SEGMENTS_MAX),
-            self._object_bytes_max,
-        )
+    def _plan(self, bytes_min: int, count_max: int, bytes_max: int) -> SegmentPlan:
+        version, wanted = str(self._initial_stat.st_mtime_ns), max(self._owner.options.segment_bytes, bytes_min)
+        return plan_segments(self._to, self._size, version, wanted, count_max, bytes_max)
 
     # Shared steps
 
     def _headers(self) -> dict[str, str]:
         kind = guess_media_type(self._to.name) or _ANY_TYPE
-        return {"Content-Type": kind, object_info.MTIME: object_info.mtime_text(self._initial_stat.st_mtime_ns)}
+        mtime = object_info.mtime_text(self._initial_stat.st_mtime_ns)
+        return {"content-type": kind, object_info.MTIME.lower(): mtime}
 
     def _check_unchanged(self) -> None:
         now = os.fstat(self._descriptor)
@@ -263,12 +299,11 @@ class _Upload:
         Does nothing if another client has written the object since, because its manifest may use these segments.
         """
         try:
-            headers = self._account.head(self._to.path)
-            if headers is None or info_of_headers(headers).etag != etag:
+            stored = head_object(self._account, self._to)
+            parts = fetch_segments(self._account, self._to) if stored is not None and stored.is_manifest else []
+            if stored is None or (manifest_etag(parts) if parts else stored.etag) != etag:
                 return
-            now = set()
-            if info_of_headers(headers).is_manifest:
-                now = {part.path for part in fetch_segments(self._account, self._to)}
+            now = {part.path for part in parts}
             for path in old:
                 if path not in now:
                     self._account.delete(path)

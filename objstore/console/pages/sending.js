@@ -1,23 +1,31 @@
-// The upload of one file, either whole or as the segments and manifest of a static large object. Segments that an
-// earlier attempt uploaded are not sent again.
+// The upload of one file, either whole or as a multipart upload (s3/token_uploads.py). Parts that an earlier attempt
+// uploaded are not sent again.
 
-import { containerOfPieces, ownPieces, prefixOfPieces } from "./pieces.js";
+import { ownPieces } from "./pieces.js";
 import { removeNames } from "./removal.js";
 import { RequestError, meaningOf, orIfForbidden, withRetries } from "./requests.js";
+import { escaped, tag } from "./s3.js";
 
 const MIB = 1024 * 1024;
-const PIECES_MAX = 1000;
-const NAME_BYTES_MAX = 1024;
+const PARTS_MAX = 1000;
+const PART_BYTES_MAX = 5120 * MIB;
+const RESUMABLE = [401, 408, 429, 498, 499];
 
-/** `whole` is the largest file that is sent without segments. This is an object so that tests can lower the sizes. */
+/** `whole` is the largest file that is sent without parts. This is an object so that tests can lower the sizes. */
 export const SIZES = { whole: 1024 * MIB, piece: 256 * MIB };
 
-/** @typedef {{path: string, etag: string, size_bytes: number}} Piece */
+/**
+ * `before` is the number of the file's bytes that precede `data`, if that is a part of the file.
+ *
+ * @typedef {{data?: Blob | string, before?: number, headers?: Record<string, string>, isInterruptible?: boolean}} Content
+ */
 
 export class Sending {
     /** @type {XMLHttpRequest | null} */
     #request = null;
     #isStopped = false;
+    /** The id of the open multipart upload, or "". */
+    #uploadId = "";
 
     /**
      * @param {import("./account.js").Account} account
@@ -34,10 +42,11 @@ export class Sending {
         this.progress = progress;
     }
 
-    /** Aborts the upload, which makes run() fail. */
+    /** Cancels the upload, which makes run() fail, and discards its parts. */
     stop() {
         this.#isStopped = true;
         this.#request?.abort();
+        this.#discardParts();
     }
 
     /**
@@ -52,68 +61,104 @@ export class Sending {
             return false;
         }
         const old = replaces ? await ownPieces(this.account, this.container, this.name) : [];
-        /** @type {Piece[]} */
-        let pieces = [];
-        // Only an owner can create the container for the segments.
-        if (this.file.size <= SIZES.whole || !(await this.#withRetries(() => this.account.summary(this.container))).is_owner) {
-            await this.#put(path, this.file, 0);
+        if (this.file.size <= SIZES.whole) {
+            await this.#putWhole();
         } else {
-            pieces = await this.#putPieces();
-            const query = { "multipart-manifest": "put" };
-            /** @type {Record<string, string>} */
-            const headers = this.file.type ? { "Content-Type": this.file.type } : {};
-            const body = JSON.stringify(pieces);
-            await this.#withRetries(() => this.account.ask("PUT", path, { query, headers, body }));
+            await this.#putParts().catch((/** @type {RequestError} */ error) => {
+                // After a failure of the network or the cluster, the parts stay for the next attempt.
+                if (this.#isStopped || (error.status >= 400 && error.status < 500 && !RESUMABLE.includes(error.status))) {
+                    this.#discardParts();
+                }
+                throw error;
+            });
         }
-        const kept = new Set(pieces.map((piece) => piece.path.slice(1)));
-        await removeNames(this.account, old.filter((piece) => !kept.has(piece)));
+        // The file is stored even if the old segments are protected.
+        await removeNames(this.account, old).catch(orIfForbidden(null));
         return true;
     }
 
-    /** @returns {Promise<Piece[]>} */
-    async #putPieces() {
-        const { size, lastModified } = this.file;
-        const each = Math.max(SIZES.piece, Math.ceil(size / PIECES_MAX));
-        const container = await containerOfPieces(this.account, this.container);
-        const prefix = `${prefixOfPieces(this.name)}${lastModified}-${size}-${each}/`;
-        if (new TextEncoder().encode(prefix).length + 8 > NAME_BYTES_MAX) {
-            throw new RequestError("The name is too long for a file that must be uploaded in segments.", 0);
+    #putWhole() {
+        return this.#send("PUT", this.account.urlOf(`${this.container}/${this.name}`), { data: this.file, before: 0 });
+    }
+
+    async #putParts() {
+        const { size, type } = this.file;
+        const each = Math.min(Math.max(SIZES.piece, Math.ceil(size / PARTS_MAX)), PART_BYTES_MAX);
+        const headers = { "Content-Type": type || "application/octet-stream" };
+        // The creation is not interrupted, because only its response names the upload that a cancellation discards.
+        const created = await this.#send("POST", this.#urlOf("POST"), { headers, isInterruptible: false });
+        this.#uploadId = textIn(created.responseXML, "UploadId");
+        if (!this.#uploadId) {
+            // A proxy without the S3 filter has taken the request for an empty change of the container.
+            await this.#putWhole();
+            return;
         }
-        const rows = await this.account.objects(container, { prefix, delimiter: "" });
-        const there = new Map(rows.flatMap((row) => ("name" in row ? [[row.name, row]] : [])));
-        /** @type {Piece[]} */
-        const pieces = [];
-        for (let start = 0; start < size; start += each) {
-            const name = prefix + String(pieces.length).padStart(8, "0");
-            const part = this.file.slice(start, start + each);
-            const known = there.get(name);
-            const etag = known?.bytes === part.size ? known.hash : await this.#put(`${container}/${name}`, part, start);
-            this.progress(start + part.size);
-            pieces.push({ path: `/${container}/${name}`, etag, size_bytes: part.size });
+        const stored = await this.#storedParts();
+        let parts = "";
+        for (let start = 0, number = 1; start < size; start += each, number++) {
+            const data = this.file.slice(start, start + each);
+            const known = stored.get(number);
+            const url = this.#urlOf("PUT", { partNumber: String(number) });
+            const etag = known?.size === data.size ? known.etag : (await this.#send("POST", url, { data, before: start })).getResponseHeader("etag");
+            this.progress(start + data.size);
+            parts += tag("Part", tag("PartNumber", String(number)) + tag("ETag", escaped(etag ?? "")));
         }
-        return pieces;
+        await this.#send("POST", this.#urlOf("POST"), { data: tag("CompleteMultipartUpload", parts) });
+        this.#uploadId = "";
+    }
+
+    async #storedParts() {
+        const listed = await this.#send("POST", this.#urlOf("GET"), {}).catch(orIfForbidden(null));
+        const parts = [...(listed?.responseXML?.querySelectorAll("Part") ?? [])];
+        return new Map(parts.map((part) => [Number(textIn(part, "PartNumber")), { size: Number(textIn(part, "Size")), etag: textIn(part, "ETag") }]));
+    }
+
+    /** Aborts the multipart upload. If that fails, the cluster aborts it when it counts as abandoned. */
+    #discardParts() {
+        if (this.#uploadId) {
+            const headers = { "X-Auth-Token": this.account.session.token };
+            fetch(this.#urlOf("DELETE"), { method: "POST", headers, credentials: "omit", keepalive: true }).catch(() => null);
+            this.#uploadId = "";
+        }
     }
 
     /**
-     * Uploads data as one object, and retries if the connection is lost.
+     * Returns the URL that runs a request of the multipart upload.
      *
-     * @param {string} path
-     * @param {Blob} data
-     * @param {number} before the number of bytes of the file that were sent earlier
-     * @returns {Promise<string>} the object's ETag
+     * @param {string} method that of S3's operation
+     * @param {Record<string, string>} [more]
      */
-    #put(path, data, before) {
+    #urlOf(method, more = {}) {
+        const resume = [this.file.name, this.file.lastModified, this.file.size, SIZES.piece].join("/");
+        const query = { s3: "upload", key: this.name, resume, method, ...(this.#uploadId && { uploadId: this.#uploadId }), ...more };
+        return `${this.account.urlOf(this.container)}?${new URLSearchParams(query)}`;
+    }
+
+    /**
+     * Sends a request, retries it if the connection is lost, and returns it if it has succeeded.
+     *
+     * @param {string} method
+     * @param {string} url
+     * @param {Content} content
+     */
+    #send(method, url, content) {
         return this.#withRetries(async () => {
+            if (this.#isStopped) {
+                throw new RequestError("The upload was cancelled.", 0);
+            }
             const { token } = this.account.session;
-            const request = await this.#sent(path, data, before);
+            const request = await this.#sent(method, url, content);
             const { status } = request;
-            if (status >= 200 && status < 300) {
-                return request.getResponseHeader("etag")?.replaceAll('"', "") ?? "";
+            const error = request.responseText.includes("<Error>") ? request.responseXML : null;
+            if (status >= 200 && status < 300 && !error) {
+                return request;
             }
             if (status === 401 && (await this.account.hasReplaced(token))) {
                 throw new RequestError("The session was renewed during the upload.", 0);
             }
-            throw new RequestError(status === 0 ? "The connection was lost." : meaningOf(status), status);
+            const message = textIn(error, "Message");
+            // A slow completion begins its response with 200, and then has its error in the body.
+            throw new RequestError(status === 0 ? "The connection was lost." : meaningOf(status, message), status === 200 ? 503 : status);
         });
     }
 
@@ -126,22 +171,34 @@ export class Sending {
     }
 
     /**
-     * Sends a PUT through XMLHttpRequest, because fetch() does not report upload progress.
+     * Sends a request through XMLHttpRequest, because fetch() does not report upload progress.
      *
-     * @param {string} path
-     * @param {Blob} data
-     * @param {number} before
+     * @param {string} method
+     * @param {string} url
+     * @param {Content} content
      * @returns {Promise<XMLHttpRequest>} the finished request, with status 0 if there was no response
      */
-    #sent(path, data, before) {
+    #sent(method, url, { data, before, headers = {}, isInterruptible = true }) {
         const request = new XMLHttpRequest();
-        this.#request = request;
+        this.#request = isInterruptible ? request : null;
         return new Promise((resolve) => {
-            request.upload.addEventListener("progress", ({ loaded }) => this.progress(before + loaded));
+            if (before !== undefined) {
+                request.upload.addEventListener("progress", ({ loaded }) => this.progress(before + loaded));
+            }
             request.addEventListener("loadend", () => resolve(request));
-            request.open("PUT", this.account.urlOf(path));
-            request.setRequestHeader("X-Auth-Token", this.account.session.token);
+            request.open(method, url);
+            for (const [name, value] of Object.entries({ ...headers, "X-Auth-Token": this.account.session.token })) {
+                request.setRequestHeader(name, value);
+            }
             request.send(data);
         });
     }
+}
+
+/**
+ * @param {ParentNode | null} node
+ * @param {string} name
+ */
+function textIn(node, name) {
+    return node?.querySelector(name)?.textContent ?? "";
 }

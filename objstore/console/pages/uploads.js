@@ -105,8 +105,8 @@ export class Uploads {
             upload.state = "failed";
             upload.error = error instanceof Error ? error.message : String(error);
         }
-        upload.sending = null;
         if (upload.state === "done") {
+            upload.sending = null; // That of a failed upload stays, so that closing the panel discards its parts.
             this.arrived(upload);
         }
         if (!this.isBusy && this.#all.length > 0) {

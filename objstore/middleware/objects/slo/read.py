@@ -46,6 +46,7 @@ from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX
 
 _UNCONDITIONAL = (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED)
 _PART_NUMBER = "part-number"
+_RAW, _PARTS = "raw", "parts"
 CACHED_MANIFESTS_MAX = 100
 """The number of cached nested manifests of multipart uploads. Each takes about 50 KB."""
 
@@ -62,7 +63,8 @@ class SloRead:
         if query:
             parameters = Request(environ).query
             if parameters.get("multipart-manifest") == "get":
-                return self._manifest(environ, start_response, path, is_raw=parameters.get("format") == "raw")
+                form = parameters.get("format", "")
+                return self._manifest(environ, start_response, path, form if form in (_RAW, _PARTS) else "")
             if _PART_NUMBER in parameters:
                 part = _part_number(parameters[_PART_NUMBER])
                 if part is None or "HTTP_RANGE" in environ:
@@ -218,12 +220,16 @@ class SloRead:
         return manifest
 
     def _manifest(
-        self, environ: Environ, start_response: StartResponse, path: ClientPath, *, is_raw: bool
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, form: str
     ) -> Iterable[bytes]:
-        """Responds with the manifest itself, either as stored or in the form that a PUT accepts."""
+        """Responds with the manifest itself.
+
+        form: "" for the stored form, _RAW for the one that a PUT accepts, or _PARTS for the stored form in which the
+        nested manifests of a multipart upload are replaced by their parts.
+        """
         method = environ["REQUEST_METHOD"]
-        if is_raw:
-            environ["REQUEST_METHOD"] = "GET"  # The length of the raw form is only known once it has been built.
+        if form:
+            environ["REQUEST_METHOD"] = "GET"  # The length of a form is only known once it has been built.
             add_manifest_headers(environ, whole=True)
         result = call(self._app, environ)
         environ["REQUEST_METHOD"] = method
@@ -237,19 +243,34 @@ class SloRead:
             name: value for name, value in client_headers(result.headers, "").items() if name != "x-manifest-etag"
         }
         headers["etag"] = result.headers.get("etag", "")
-        if not is_raw or result.status != HTTPStatus.OK:
+        if not form or result.status != HTTPStatus.OK:
             headers["content-length"] = result.headers.get("content-length", "0")
             if "content-range" in result.headers:
                 headers["content-range"] = result.headers["content-range"]
             headers["content-type"] = JSON
             return Response(result.status, headers, result.body)(environ, start_response)
         try:
-            body = SloManifest.load(result.read(STORED_BYTES_MAX)).dump_raw()
+            manifest = SloManifest.load(result.read(STORED_BYTES_MAX))
+            if form == _RAW:
+                body = manifest.dump_raw()
+            else:
+                body = self._with_parts(environ, f"/{path.version}/{account_of(result, path)}", manifest).dump()
+                headers["content-type"] = JSON
+        except SegmentFailed as error:
+            return failure_response(error)(environ, start_response)
         except BrokenManifest as error:
             return failure_response(SegmentFailed(environ["PATH_INFO"], str(error)))(environ, start_response)
         headers["etag"] = hashlib.md5(body, usedforsecurity=False).hexdigest()
         headers["content-length"] = str(len(body))
         return Response(HTTPStatus.OK, headers, b"" if method == "HEAD" else body)(environ, start_response)
+
+    def _with_parts(self, environ: Environ, root: str, manifest: SloManifest) -> SloManifest:
+        """Replaces the nested manifests of a multipart upload by their parts. Raises SegmentFailed."""
+        source, segments = SegmentSource(self._app, environ, "SLO"), list[Segment]()
+        for each in manifest.segments:
+            is_nested = each.is_manifest and is_upload_path(each.name)
+            segments += self._inner(source, wsgi_of(root + each.name), each.etag).segments if is_nested else [each]
+        return SloManifest(segments)
 
     def _is_within_links(self, environ: Environ, path: ClientPath) -> bool:
         """Returns whether the symlinks that lead to a manifest permit all its segments."""

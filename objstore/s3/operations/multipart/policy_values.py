@@ -31,6 +31,8 @@ from objstore.s3.protocol.errors import S3Error
 T = TypeVar("T")
 STORED = "x-object-sysmeta-objstore-upload-conditions"
 """A header of the upload's record and of its completion_record(): condition values and the uploader, as a query."""
+RESUME_TAG = "objstore.s3.resume_tag"
+"""The environ key of the tag that stands for an uploader who has a token (s3/token_uploads.py)."""
 _UPLOADER = "uploader"
 _KEPT = ("s3:x-amz-", "s3:object-lock-", "s3:requestobjecttag")
 _OF_EACH_REQUEST = (COPY_SOURCE, "s3:x-amz-content-sha256")
@@ -78,21 +80,28 @@ def as_uploader_if_denied(call: S3Call, method: str, step: Callable[[StoredUploa
         with opened(call, upload, method) as stored:
             return step(stored)
     except S3Error as error:
-        if error.code != "AccessDenied" or not call.signed:
+        if error.code != "AccessDenied" or not _caller(call):
             raise
         with opened(call, upload, is_authorized=True) as stored:
-            values = _values(stored.open_record() or {})
-        if values.get(_UPLOADER) != _caller(call):
+            record = stored.open_record() or {}
+        if not is_uploader(call, record):
             raise
     request: S3Request = call.environ[S3_REQUEST]
     call.environ[S3_REQUEST] = request._replace(action="s3:PutObject")
-    amend(call.environ, values, Permission(request.action, GrantedBy.DEFAULT))
+    amend(call.environ, _values(record), Permission(request.action, GrantedBy.DEFAULT))
     with opened(call, upload, method) as stored:
         return step(stored)
 
 
+def is_uploader(call: S3Call, record: Mapping[str, str]) -> bool:
+    """Returns whether the caller has created the upload with this record."""
+    return _values(record).get(_UPLOADER) == _caller(call)
+
+
 def _caller(call: S3Call) -> tuple[str, ...]:
     """Returns the caller's ID in IAM, or else the caller's name. The result is empty for an anonymous client."""
+    if RESUME_TAG in call.environ:
+        return (f".resume:{call.environ[RESUME_TAG]}",)  # No user's name begins with a dot.
     principal: IamPrincipal | None = call.environ.get(PRINCIPAL)
     return () if call.signed is None else (call.signed.key.user if principal is None else principal.names[-1],)
 

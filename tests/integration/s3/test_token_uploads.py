@@ -1,0 +1,53 @@
+"""Multipart uploads with a token."""
+
+import json
+import re
+
+import pytest
+
+from objstore.s3.operations.multipart import completion
+from tests.support.both_apis import Site
+from tests.support.iam import OWNER
+from tests.support.storage_nodes import StorageNodes
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("nodes")) as nodes:
+        yield Site(nodes.proxy(), min_segment_size="1")
+
+
+def send(site, bucket, query, body=b"", who=OWNER, key="k", tag="t", **headers):
+    return site.swift(who, "POST", f"/{bucket}", body, f"s3=upload&key={key}&resume={tag}&method={query}", **headers)
+
+
+def create(site, bucket, **more):
+    return re.search(rb"<UploadId>(.*?)<", send(site, bucket, "POST", **more).body)[1].decode()
+
+
+def test_a_tag_resumes_only_its_own_upload_and_only_for_a_writer(site):
+    bucket = site.bucket()
+    longer, upload = create(site, bucket, key="k2"), create(site, bucket)
+    assert create(site, bucket) == upload != longer and create(site, bucket, tag="other") != upload
+    for query in ("POST", f"PUT&partNumber=1&uploadId={upload}", f"GET&uploadId={upload}", f"DELETE&uploadId={upload}"):
+        assert send(site, bucket, query, who="main:member").status == 403
+        assert send(site, bucket, query, who=None, x_auth_token="AUTH_tkexpired").status == 401
+    assert send(site, bucket, "POST", x_amz_acl="public-read").status == 400
+    assert send(site, bucket, f"DELETE&uploadId={upload}").status == 204
+    assert create(site, bucket) != upload
+
+
+def test_the_parts_of_nested_manifests_can_be_listed(site, monkeypatch):
+    monkeypatch.setattr(completion, "PARTS_PER_MANIFEST", 2)
+    bucket = site.bucket()
+    upload = create(site, bucket)
+    etags = [
+        send(site, bucket, f"PUT&partNumber={at}&uploadId={upload}", b"x" * at).headers["etag"] for at in (1, 2, 3)
+    ]
+    parts = "".join(
+        f"<Part><PartNumber>{at}</PartNumber><ETag>{etag}</ETag></Part>" for at, etag in enumerate(etags, 1)
+    )
+    body = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
+    assert send(site, bucket, f"POST&uploadId={upload}", body).status == 200
+    listed = json.loads(site.swift(OWNER, "GET", f"/{bucket}/k", query="multipart-manifest=get&format=parts").body)
+    assert [f'"{each["hash"]}"' for each in listed] == etags
