@@ -3,6 +3,7 @@
 An auth filter puts its AUTHORIZE callback into the environ. As in Swift, a pipeline without one allows every request. A
 request that an earlier filter has authorized is not passed to the callback. If a container has S3 access settings, such
 as a policy or an ACL, they apply to the Swift API as well (authz/evaluation.py), and so do identity policies.
+The Denies of a bucket also apply to its BUCKET_segments.
 """
 
 from __future__ import annotations
@@ -16,11 +17,14 @@ from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import S3Request
 from objstore.authz.policy.actions import LOCK_ACTIONS, SWIFT_ACL_ACTIONS
 from objstore.authz.request_parser import visible_container, visible_path
+from objstore.authz.segment_requests import requests_for_bucket
 from objstore.authz.swift_acl import ContainerAcl, parse
 from objstore.core.activity.access_log import LOGGING_SYSMETA
 from objstore.core.errors import Damaged, InvalidName
 from objstore.core.info import ContainerInfo
 from objstore.core.names import text_of
+from objstore.core.segment_names import SUFFIX as SEGMENTS_SUFFIX
+from objstore.core.segment_names import bucket_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import (
     ACL,
@@ -55,7 +59,7 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     if throttle is not None and not throttle.admits_caller(environ):
         return throttle.response()
     is_preauthorized = bool(environ.get(AUTHORIZE_OVERRIDE))
-    if is_preauthorized and (SOURCE in environ or not bucket_rules.is_signed_with_account_key(environ)):
+    if is_preauthorized and is_exempt(environ):
         return None
     refused = _denial(request, acl, info, is_preauthorized)
     notes: RequestNotes | None = environ.get(REQUEST_NOTES)
@@ -65,6 +69,12 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     if throttle is not None and refused is None and not throttle.admits_to_bucket(environ):
         return throttle.response()
     return refused
+
+
+def is_exempt(environ: Environ) -> bool:
+    """Returns whether no policy applies to a request. Denies do apply to the client of a signed link."""
+    is_overridden = bool(environ.get(AUTHORIZE_OVERRIDE))
+    return is_overridden and (SOURCE in environ or not bucket_rules.is_signed_with_account_key(environ))
 
 
 def is_system_request(environ: Environ) -> bool:
@@ -85,6 +95,8 @@ def _denial(request: Request, acl: str | None, info: ContainerInfo | None, is_pr
             return refused
     if info is not None and info.is_damaged:  # Its ACL and its policy are unknown.
         return damaged(Damaged("The bucket"))
+    if SEGMENTS_SUFFIX in environ["PATH_INFO"] and (refused := _denial_by_bucket(environ)) is not None:
+        return refused
     access = _access_settings(environ, info)
     if principal is not None:
         return _denial_of_principal(request, principal, access, acl)
@@ -141,6 +153,27 @@ def caller_has_policies(environ: Environ) -> bool:
 
 def policy_denial(request: Request) -> Response | None:
     """Refuses an action that the system is about to take for a client, if a policy denies it to that client."""
+    return own_policy_denial(request) or _denial_by_bucket(request.environ)
+
+
+def _denial_by_bucket(environ: Environ) -> Response | None:
+    """Refuses a request for BUCKET_segments that a policy denies for BUCKET."""
+    path, infos = client_path_of(environ), environ.get(INFO)
+    if path is None or infos is None or (bucket := bucket_of(visible_container(path.container or ""))) is None:
+        return None
+    info: ContainerInfo = infos.container(environ, path.account, bucket)
+    if info.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        return page(
+            HTTPStatus.SERVICE_UNAVAILABLE, "The policy of these segments' bucket could not be read. Try again."
+        )
+    if bucket_access(info.sysmeta, bucket) is None and not caller_has_policies(environ):
+        return None
+    refusals = (own_policy_denial(Request(each)) for each in requests_for_bucket(environ, bucket, info))
+    return next((each for each in refusals if each is not None), None)
+
+
+def own_policy_denial(request: Request) -> Response | None:
+    """Works like policy_denial(), but only with the Denies that name the request's own container."""
     if AUTHORIZE not in request.environ:
         return None
     try:

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from objstore.core.segment_names import segments_container as segments_container
+
 S3_SCHEME = "s3://"
 SCHEME = "objstore:"
 """The prefix of earlier releases. It is still accepted, and JSON output keeps it for the programs that read it."""
 _NAME_CHARACTERS = 256
-_SEGMENTS = "_segments"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,10 +54,6 @@ class RemoteLocation:
     def segments_container(self) -> str:
         """The container for the segments of this container's large objects. python-swiftclient uses the same name."""
         return segments_container(self.container)
-
-
-def segments_container(container: str) -> str:
-    return container[: _NAME_CHARACTERS - len(_SEGMENTS)] + _SEGMENTS
 
 
 def is_remote(text: str) -> bool:

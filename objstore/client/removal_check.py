@@ -15,16 +15,29 @@ _REFUSALS = (HTTPStatus.FORBIDDEN, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.CON
 
 
 def check_removal(
-    account: Account, bucket: str, prefix: str = "", *, keys: Sequence[str] = (), of_versions: bool = False
+    account: Account,
+    bucket: str,
+    prefix: str = "",
+    *,
+    keys: Sequence[str] = (),
+    of_versions: bool = False,
+    with_segments: bool = False,
 ) -> None:
     """Raises ClientError with the cause if the deletion of the keys and of all below the prefix would be refused.
 
     prefix: "" stands for the bucket itself with its contents.
     of_versions: The deletion removes each version, and not only the current objects.
+    with_segments: It also removes the segments of static large objects.
     """
     if "removal_check" not in account.info:  # The commands also work with Swift.
         return
-    wanted = {"bucket": not prefix, "versions": of_versions, "keys": list(keys), "prefix": prefix}
+    wanted = {
+        "bucket": not prefix,
+        "versions": of_versions,
+        "keys": list(keys),
+        "prefix": prefix,
+        "segments": with_segments,
+    }
     while True:
         body = BytesBody(json.dumps(wanted).encode())
         response = account.session.request("POST", f"/{bucket}", query=_QUERY, body=body, also=_REFUSALS)

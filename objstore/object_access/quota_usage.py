@@ -1,15 +1,18 @@
 """The remaining quota of a container, and the usage that an upload frees. The quota filters and versioning use both.
 
 Overwriting an object frees its size, unless the old object is kept as a version. A container's usage includes its
-hidden versions container and the parts of its S3 multipart uploads.
+hidden versions container, the parts of its S3 multipart uploads, and the bytes in its BUCKET_segments.
 """
 
 from __future__ import annotations
+
+from dataclasses import replace
 
 from objstore.core.errors import Damaged
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.quota import CONTAINER_QUOTA, NO_QUOTA, QuotaAllowance, QuotaUsage, limit_of
+from objstore.core.segment_names import bucket_of, segments_container
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID, hidden_container
 from objstore.core.version_names import versions_container
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
@@ -28,6 +31,25 @@ def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllo
     max_bytes, max_objects = limit_of(meta, "quota-bytes"), limit_of(meta, "quota-count")
     if max_bytes is None and max_objects is None:
         return NO_QUOTA
+    used_bytes, used_count = _usage(environ, account, container)
+    if max_bytes is not None and (segments := segments_container(container)) != container:
+        known = infos.container(environ, account, segments)
+        used_bytes += _usage(environ, account, segments)[0] if known.exists or known.is_damaged else 0
+    return QuotaAllowance(((max_bytes, used_bytes),), ((max_objects, used_count),), names=(CONTAINER_QUOTA,))
+
+
+def remaining_for_segments(environ: Environ, account: str, container: str) -> QuotaAllowance:
+    """Returns what the quota of BUCKET leaves for BUCKET_segments, whose objects count only with their bytes.
+
+    Raises Damaged.
+    """
+    quota = NO_QUOTA if (bucket := bucket_of(container)) is None else remaining_quota(environ, account, bucket)
+    return NO_QUOTA if quota.size_bytes is None else replace(quota, of_count=())
+
+
+def _usage(environ: Environ, account: str, container: str) -> tuple[int, int]:
+    """Returns the bytes and the objects of a container and of its hidden containers. Raises Damaged."""
+    infos: InfoService = environ[INFO]
     info = _counted(infos.container(environ, account, container, fresh=True))
     used_bytes, used_count = info.bytes_used, info.entry_count
     if info.sysmeta.get("versions-container"):
@@ -37,7 +59,7 @@ def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllo
         used_count = max(used_count, hidden.object_count)
     if info.sysmeta.get(BUCKET_FLAG):
         used_bytes += hidden_bytes(environ, ClientPath("v1", account, container), fresh=True)
-    return QuotaAllowance(((max_bytes, used_bytes),), ((max_objects, used_count),), names=(CONTAINER_QUOTA,))
+    return used_bytes, used_count
 
 
 def hidden_bytes(environ: Environ, path: ClientPath, *, fresh: bool) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from objstore.authz.bucket_access import bucket_access
 from objstore.authz.snapshots import dependence_refusal
 from objstore.core.errors import RetryNeeded
+from objstore.core.segment_names import bucket_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
@@ -39,6 +40,8 @@ def applies_to_all_keys(request: ObjectRequest) -> bool:
     """Returns whether a check that has passed would pass for every other object or version of the bucket."""
     info = request.info
     if request.version_id and (info.has_object_lock or info.has_snapshots):
+        return False
+    if bucket_of(request.path.container or "") is not None:
         return False
     access = bucket_access(info.sysmeta, request.path.container or "")
     if access is not None and access.policy is not None and not all(each.allows for each in access.policy.statements):

@@ -55,6 +55,7 @@ from objstore.object_layer import (
     removal_checks,
     restore_plans,
     restore_terms,
+    segment_guard,
 )
 from objstore.object_layer.conversion import requests as conversion
 from objstore.object_layer.entries.listing import of_both_formats
@@ -62,6 +63,7 @@ from objstore.object_layer.formats import format_of
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
 from objstore.object_layer.restores import parameter_problem
+from objstore.object_layer.segment_users import SegmentUsers
 from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.upload_records import RememberedRecords
 from objstore.object_layer.uploads import StoredUpload, UploadContainer, UploadedPart
@@ -85,6 +87,11 @@ class ObjectService:
         self.store = ObjectStore(app, clock, page_rows)
         self._own_policies = own_policies
         self._records = RememberedRecords()
+        self._segment_users = SegmentUsers()
+
+    def guard_segment(self, request: ObjectRequest) -> None:
+        """Precedes every operation on an object of BUCKET_segments. Raises OperationRefused."""
+        segment_guard.check(BoundStore.of(self.store, request), self._segment_users, request)
 
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""

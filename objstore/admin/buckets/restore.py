@@ -24,6 +24,8 @@ from objstore.core.undo import ALL, CHANGES, IF_LATEST, MADE_PRIVATE, NOW, RESTO
 from objstore.http.status import HTTPStatus
 
 DELETE, REVERT, UNDELETE, COPY, OVERWRITE = "delete", "revert", "undelete", "copy", "overwrite"
+MISSING = "missing"
+"""The action for an object that has the wanted version already, and cannot be read. Its step always fails."""
 CHANGED = "a client has changed it since the plan was made"
 PRIVATE = "it is private now, because the bucket's settings or your permissions refuse its earlier ACL"
 
@@ -44,6 +46,7 @@ class RestoreStep(NamedTuple):
     time: str = ""
     etag: str = ""
     is_manifest: bool = False
+    is_multipart: bool = False
 
 
 def cluster_time(account: Account, where: RemoteLocation) -> str:
@@ -64,6 +67,36 @@ def planned_steps(
     query = {CHANGES: changes, "prefix": where.name, **({SNAPSHOT: snapshot} if snapshot else {})}
     for rows, _ in Account(account.session, at).pages(f"/{where.container}", query):
         yield from (_step(row) for row in rows if where.covers(row["name"]))
+
+
+def with_missing(
+    account: Account, bucket: str, steps: Iterable[RestoreStep], wanted: Iterable[RestoreStep]
+) -> Iterator[RestoreStep]:
+    """Yields the steps, and then one for each other object of the wanted state that has lost a segment.
+
+    The cluster itself checks the versions that a step restores.
+    """
+    restored = set()
+    for step in steps:
+        if step.is_manifest:
+            restored.add(step.name)
+        yield step
+    for each in wanted:
+        if each.is_manifest and not each.is_multipart and each.name not in restored:
+            if _lacks_segment(Account(account.session, version_id=each.version_id), RemoteLocation(bucket, each.name)):
+                yield each._replace(action=MISSING)
+
+
+def _lacks_segment(version: Account, place: RemoteLocation) -> bool:
+    """Reads a byte of each segment through the manifest, which needs no permission for the segments' container."""
+    try:
+        for segment in fetch_segments(version, place):
+            version.get(place.path, headers={"Range": f"bytes={segment.start}-{segment.start}"})
+    except RequestRefused as error:
+        if error.status not in (HTTPStatus.CONFLICT, HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
+            raise
+        return error.status == HTTPStatus.CONFLICT
+    return False
 
 
 def steps_into(
@@ -92,6 +125,8 @@ def _is_copy(account: Account, step: RestoreStep, where: RemoteLocation, to: Rem
 
 def execute(account: Account, bucket: str, step: RestoreStep) -> JobResult:
     """Executes a step within its bucket. The `why` of a step that is done can be PRIVATE."""
+    if step.action == MISSING:
+        return JobResult(JobStatus.FAILED, step.name, why="it cannot be read, because segments are missing or changed")
     check_name_is_kept(account, step.name)
     path, condition, why = f"/{bucket}/{step.name}", {IF_LATEST: step.expected}, ""
     try:
@@ -134,4 +169,5 @@ def _step(row: Mapping[str, Any]) -> RestoreStep:
         time,
         row["hash"],
         "slo_etag" in row,
+        "s3_etag" in row,
     )

@@ -27,7 +27,7 @@ example:
   objstore restore s3://photos/2026/ --to '2026-12-24 18:00' --into rescued
 
 To resume, run the command again with the same time.
-Exit codes: 0 success; 1 some objects failed, or were left out because a client has changed them.
+Exit codes: 0 success; 1 some objects failed, lack segments, or were left out because a client has changed them.
 """
 
 
@@ -51,7 +51,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _restore(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    steps = restore.planned_steps(account, arguments.place, **_wanted_state(account, arguments, terminal))
+    where, state = arguments.place, _wanted_state(account, arguments, terminal)
+    changes, objects = (restore.planned_steps(account, where, each, **state) for each in ("", ALL))
+    steps = restore.with_missing(account, where.container, changes, objects)
     wanted = (step for step in steps if not (arguments.keep_new and step.action == restore.DELETE))
     return run_plan(account, arguments, terminal, wanted, Workers(CONCURRENCY, account.session.stop))
 

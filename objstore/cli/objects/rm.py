@@ -130,7 +130,7 @@ def _remove_trees(account: Account, arguments: argparse.Namespace, terminal: Ter
             continue
         if not arguments.yes:
             _confirm(where, terminal)
-        if refusal := _refusal(account, where, first):
+        if refusal := _refusal(account, where, first, with_segments=not arguments.keep_segments):
             tally.add(0, [(str(where), refusal)])
             is_refused = True
         trees.append((where, remover))
@@ -147,11 +147,11 @@ def _remove_trees(account: Account, arguments: argparse.Namespace, terminal: Ter
                 removed_buckets.add(where.segments_container)
 
 
-def _refusal(account: Account, where: RemoteLocation, first: ListingEntry | None) -> str:
+def _refusal(account: Account, where: RemoteLocation, first: ListingEntry | None, *, with_segments: bool) -> str:
     """Returns why a part of a recursive deletion would be refused, or ""."""
     keys = [where.name] if first is not None and first.name == where.name else []
     try:
-        check_removal(account, where.container, where.below, keys=keys)
+        check_removal(account, where.container, where.below, keys=keys, with_segments=with_segments)
     except RequestRefused as error:
         why = str(error).removeprefix(f"{where.container}: ")
         if isinstance(error, S3Refused) and error.code == "BucketNotEmpty":

@@ -27,7 +27,7 @@ from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.middleware.limits.quota_body import limit_body_to_quota
-from objstore.object_access.quota_usage import freed_by_upload, remaining_quota
+from objstore.object_access.quota_usage import freed_by_upload, remaining_for_segments, remaining_quota
 
 _SET = {"HTTP_X_CONTAINER_META_QUOTA_BYTES": "bytes", "HTTP_X_CONTAINER_META_QUOTA_COUNT": "count"}
 
@@ -55,12 +55,15 @@ class ContainerQuotas:
             return None
         assert path.account is not None and path.container is not None
         try:
-            quota = remaining_quota(environ, path.account, path.container)
+            quotas = [each(environ, path.account, path.container) for each in (remaining_quota, remaining_for_segments)]
         except Damaged as error:
             return damaged(error)
-        if quota is NO_QUOTA:
-            return None
-        return upload_refusal(self._app, environ, environ[INFO].container(environ, path.account, path.container), quota)
+        for quota in quotas:
+            if quota is not NO_QUOTA:
+                info = environ[INFO].container(environ, path.account, path.container)
+                if (refused := upload_refusal(self._app, environ, info, quota)) is not None:
+                    return refused
+        return None
 
 
 def _setting_refusal(environ: Environ) -> Response | None:

@@ -20,6 +20,7 @@ from objstore.authz.object_lock import BYPASS_HEADER
 from objstore.authz.operation import Permission, S3Request
 from objstore.core.lifecycle.trash import TRASH_SYSMETA
 from objstore.core.names import RESERVED, quoted
+from objstore.core.uploads import S3_ETAG
 from objstore.core.version_names import NULL, is_deleted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -40,7 +41,7 @@ from objstore.s3.steps import step
 DURATION_S_MAX = 10.0
 """After this time, a request ends with the key after which the next one continues."""
 _BODY_BYTES_MAX = 8 << 20
-_FIELDS = {"bucket": bool, "versions": bool, "keys": list, "prefix": str, "marker": str}
+_FIELDS = {"bucket": bool, "versions": bool, "keys": list, "prefix": str, "marker": str, "segments": bool}
 
 
 class RemovalForecast:
@@ -68,6 +69,17 @@ class RemovalForecast:
         amend(deletion.environ, {}, *further)
         subject = f"a version of {key!r}" if query else repr(key)
         self._check(deletion, deletion.version_query(query.get("versionId")), subject)
+
+    def check_segments(self, key: str, version_id: str | None = None) -> None:
+        """Checks the deletion of a static large object's segments, which the slo filter plans."""
+        version = self._call.version_query(version_id if self.info.has_versions else None)
+        facts = as_call(ObjectService.check_delete)
+        response = self._call.subrequest("DELETE", key=key, query=f"multipart-manifest=delete&{version}", facts=facts)
+        if response.status in (removal_checks.WOULD_SUCCEED, HTTPStatus.NOT_FOUND):
+            response.discard()
+            return
+        error = self._call.failure(response)
+        raise S3Error(error.code, f"Nothing was deleted, because {key!r} cannot be deleted. {error.message}")
 
     def _check(self, deletion: S3Call, query: str, subject: str) -> None:
         is_denied = False
@@ -100,9 +112,16 @@ def check_removal(call: S3Call, app: WSGIApp) -> Response:
     wanted, forecast = _parsed(call.body(_BODY_BYTES_MAX)), RemovalForecast(call)
     if wanted.get("bucket"):
         forecast.check_bucket(step(call, "DELETE", None))
+    # Clients leave the segments of an object that remains as a version, and those of locked versions.
+    keeps_segments = forecast.info.has_object_lock if wanted.get("versions") else forecast.info.keeps_versions
+    wanted["segments"] = wanted.get("segments", True) and not keeps_segments
     for key in wanted.get("keys", ()):
         if not forecast.is_settled:
             forecast.check_key(key)
+        if wanted["segments"]:
+            stored = call.environ[keys.INFO].object(call.environ, call.account, call.bucket, key).headers
+            if "x-static-large-object" in stored and S3_ETAG not in stored:
+                forecast.check_segments(key)
     marker = _check_below(call, forecast, wanted) if "prefix" in wanted else ""
     return Response(HTTPStatus.OK, {"content-type": JSON}, json.dumps({"marker": marker}).encode())
 
@@ -134,8 +153,12 @@ def _check_below(call: S3Call, forecast: RemovalForecast, wanted: dict[str, Any]
         for row in rows:
             if may_leave_versions:
                 _check_nothing_remains(forecast, row)
-            forecast.check_key(key, row["version_id"] if of_versions else None)
-            if forecast.is_settled and not may_leave_versions:
+            version_id = row["version_id"] if of_versions else None
+            if not forecast.is_settled:
+                forecast.check_key(key, version_id)
+            if wanted["segments"] and "slo_etag" in row and "s3_etag" not in row:
+                forecast.check_segments(key, version_id)
+            if forecast.is_settled and not (may_leave_versions or wanted["segments"]):
                 return ""
         if time.monotonic() >= deadline_s:
             return str(key)

@@ -51,3 +51,17 @@ def test_the_parts_of_nested_manifests_can_be_listed(site, monkeypatch):
     assert send(site, bucket, f"POST&uploadId={upload}", body).status == 200
     listed = json.loads(site.swift(OWNER, "GET", f"/{bucket}/k", query="multipart-manifest=get&format=parts").body)
     assert [f'"{each["hash"]}"' for each in listed] == etags
+
+
+def test_an_upload_gets_the_default_retention_of_its_bucket(site):
+    bucket = site.bucket(x_amz_bucket_object_lock_enabled="true")
+    rule = "<Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule>"
+    lock = f"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>{rule}</ObjectLockConfiguration>"
+    assert site.s3(OWNER, "PUT", f"/{bucket}?object-lock", lock.encode()).status == 200
+    upload = create(site, bucket)
+    etag = send(site, bucket, f"PUT&partNumber=1&uploadId={upload}", b"x").headers["etag"]
+    body = (
+        f"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part></CompleteMultipartUpload>"
+    )
+    assert send(site, bucket, f"POST&uploadId={upload}", body.encode()).status == 200
+    assert site.s3(OWNER, "HEAD", f"/{bucket}/k").headers["x-amz-object-lock-mode"] == "GOVERNANCE"

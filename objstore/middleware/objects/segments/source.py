@@ -1,7 +1,8 @@
 """The subrequests that open the pieces of a large object, below the calling filter.
 
 Pieces are opened with the client's permissions. Parts of S3 multipart uploads, which no client can access directly, are
-opened with the system's permissions.
+opened with the system's permissions. So are the plain objects in BUCKET_segments that are named after the static
+manifest that is being read: they are its content, and their ETags fix them.
 
 Before any data of a response is used, its status, ETag, length and range are verified. A mismatch may come from a
 replica that missed the last write, so the request is repeated with X-Newest before the segment is considered changed.
@@ -11,11 +12,16 @@ from __future__ import annotations
 
 from urllib.parse import unquote
 
-from objstore.core.names import ClientPath, client_path
+from objstore.authz.check import own_policy_denial
+from objstore.authz.request_parser import visible_container
+from objstore.core.names import RESERVED, ClientPath, client_path
 from objstore.core.reference_limits import LIMITS, combined
+from objstore.core.segment_names import is_named_after, segments_container
 from objstore.core.uploads import is_upload_path
+from objstore.core.version_names import parse_version_name
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import SMALL_OBJECTS, Environ, SmallObjectService, WSGIApp
+from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, SMALL_OBJECTS, Environ, SmallObjectService, WSGIApp
+from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.objects.segments.batch import PieceBatcher
 from objstore.middleware.objects.segments.piece import SegmentFailed, SegmentPiece
@@ -31,13 +37,19 @@ _RANGE_AND_CONDITIONS = frozenset(
         "HTTP_RANGE",
     }
 )
+_AS_STORED = "symlink=get&multipart-manifest=get"
+_REFERENCES = frozenset({"x-symlink-target", "x-object-manifest"})
 _FINAL = frozenset({HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN})
 
 
 class SegmentSource:
-    """The PieceSource of one request. `name` identifies the calling filter in the log."""
+    """The PieceSource of one request. `name` identifies the calling filter in the log.
 
-    def __init__(self, app: WSGIApp, environ: Environ, name: str) -> None:
+    manifest: The static manifest whose pieces are opened, if the client has been authorized to read it.
+    """
+
+    def __init__(self, app: WSGIApp, environ: Environ, name: str, manifest: ClientPath | None = None) -> None:
+        self._manifest = manifest
         self._app = app
         self._environ = environ
         self._name = name
@@ -75,7 +87,18 @@ class SegmentSource:
             self._environ, "GET", path, source=self._name, query=query, headers=headers, authorized=is_part
         )
         child[LIMITS] = combined(child.get(LIMITS), limits)
+        if self._is_own(path) and own_policy_denial(Request(child)) is None:
+            response = call(self._app, {**child, "QUERY_STRING": _AS_STORED, AUTHORIZE_OVERRIDE: True})
+            if _REFERENCES.isdisjoint(response.headers):
+                return response
+            response.close()
         return call(self._app, child)
+
+    def _is_own(self, path: str) -> bool:
+        manifest, segment = self._manifest, client_path(path)
+        if manifest is None or segment is None or segment.container != segments_container(manifest.container or ""):
+            return False
+        return is_named_after(segment.obj or "", manifest.obj or "")
 
 
 def _difference(response: SubResponse, piece: SegmentPiece) -> str:
@@ -105,8 +128,20 @@ def plain_get(environ: Environ) -> Environ:
 def account_of(answer: SubResponse, path: ClientPath) -> str:
     """Returns the account of a manifest's segments. It differs from the request's if a symlink led to another
     account."""
-    location = answer.headers.get("content-location", "").partition("?")[0]
-    found = client_path(unquote(location, encoding="latin-1")) if location else None
-    account = found.account if found is not None else path.account
+    account = (_location(answer) or path).account
     assert account is not None
     return account
+
+
+def manifest_path(answer: SubResponse, path: ClientPath) -> ClientPath:
+    """Returns the visible name of the manifest in a response, to which a symlink may have led."""
+    found = _location(answer) or path
+    if (found.container or "").startswith(RESERVED):
+        key = (parse_version_name(found.obj or "") or ("",))[0]
+        return found._replace(container=visible_container(found.container or ""), obj=key)
+    return found
+
+
+def _location(answer: SubResponse) -> ClientPath | None:
+    location = answer.headers.get("content-location", "").partition("?")[0]
+    return client_path(unquote(location, encoding="latin-1")) if location else None

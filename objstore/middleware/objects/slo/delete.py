@@ -10,6 +10,8 @@ In a versioned container, a segment is deleted with the last version that refere
 version keeps all its segments. A manifest that is deleted permanently leaves the segments that other versions
 reference.
 
+If a segment in BUCKET_segments is protected, no segment is deleted.
+
 See doc/formats/objects.md.
 """
 
@@ -20,13 +22,14 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 
 from objstore.authz.check import denial, side_effect_denial
-from objstore.authz.removal import expected_refusal
+from objstore.authz.removal import RemovalRefused, expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER, requested_version
 from objstore.core.errors import BadRequest
 from objstore.core.imported_ids import is_foreign
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.reference_limits import DELETES, Scope, combined, permits
+from objstore.core.segment_names import bucket_of
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_upload_path
 from objstore.core.version_names import NULL, VERSION_ID, parse_id
@@ -36,8 +39,8 @@ from objstore.http.wsgi.environ import DeletionService, Environ, InfoService, St
 from objstore.http.wsgi.heartbeat import HeartbeatBody
 from objstore.http.wsgi.query import only
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page
-from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.http.wsgi.response import Response, page, response_for_error
+from objstore.http.wsgi.subrequest import SubResponse, call, call_with_errors, child_environ
 from objstore.middleware.bulk.report import TEXT, BulkReport, report_type
 from objstore.middleware.objects.slo.headers import is_manifest
 from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
@@ -49,8 +52,11 @@ from objstore.middleware.objects.versioning.remaining import (
     stored_deletion,
 )
 from objstore.object_access.errors import StoreUnavailable
-from objstore.object_access.request import check_not_converted, is_enabled, null_version_deletion
+from objstore.object_access.request import as_call, check_not_converted, is_enabled, null_version_deletion
 from objstore.object_access.subrequests import internal_environ, read_current
+from objstore.object_layer.removal_checks import WOULD_SUCCEED
+from objstore.object_layer.segment_guard import DELETED_WITH
+from objstore.object_layer.service import ObjectService
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _log = logging.getLogger("objstore.slo")
@@ -86,6 +92,7 @@ class SloDelete:
         own_name = f"/{path.container}/{path.obj}"
         try:
             manifest, names = self._plan_deletion(environ, path, own_name, _version_query(environ))
+            self._check_segments(environ, path, _of_buckets(names))
             refused = self._queue(environ, path, manifest, names) if names else None
         except ManifestUnreadable as error:
             refused = page(error.status, error.why)
@@ -93,6 +100,35 @@ class SloDelete:
             return refused(environ, start_response)
         environ["QUERY_STRING"] = _version_query(environ)
         return self._app(environ, start_response)
+
+    def forecast(self, environ: Environ, path: ClientPath) -> Response:
+        """Responds with WOULD_SUCCEED unless the deletion of the segments would be refused. Nothing is changed."""
+        own_name = f"/{path.container}/{path.obj}"
+        environ = {key: value for key, value in environ.items() if key not in (keys.S3_REQUEST, keys.OBJECT_CALL)}
+        try:
+            self._check_segments(
+                environ, path, self._plan_deletion(environ, path, own_name, _version_query(environ))[1]
+            )
+        except ManifestUnreadable as error:
+            if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.BAD_REQUEST):
+                subject = "Its manifest" if error.name == own_name else f"Its segment {error.name[1:]!r}"
+                return response_for_error(error.status, RemovalRefused(f"{subject}: {error.why}"))
+        return Response(WOULD_SUCCEED)
+
+    def _check_segments(self, environ: Environ, path: ClientPath, names: Sequence[str]) -> None:
+        """Raises ManifestUnreadable if the deletion of a segment would be refused."""
+
+        def check(name: str) -> ManifestUnreadable | None:
+            response = call_with_errors(self._app, _deletion(environ, path, name) | as_call(ObjectService.check_delete))
+            response.discard()
+            if response.status in (WOULD_SUCCEED, HTTPStatus.NOT_FOUND) or response.is_success:
+                return None
+            return ManifestUnreadable(
+                name, response.status, f"{response.status_line}. {response.error or ''}".strip(". ")
+            )
+
+        for refused in filter(None, bounded_map(self._settings.delete_concurrency, check, names)):
+            raise refused
 
     def _queue(
         self, environ: Environ, path: ClientPath, manifest: SloManifest, names: Sequence[str]
@@ -136,6 +172,7 @@ class SloDelete:
         version = _version_query(environ)
         try:
             _, names = self._plan_deletion(environ, path, own_name, version)
+            self._check_segments(environ, path, _of_buckets(names))
         except ManifestUnreadable as error:
             if error.status == HTTPStatus.NOT_FOUND:
                 report.counts[_MISSING] = 1
@@ -229,9 +266,7 @@ class SloDelete:
             names.pop(name, None)
 
     def _remove(self, environ: Environ, path: ClientPath, name: str, version: str, report: BulkReport) -> None:
-        child = child_environ(environ, "DELETE", _path(path, name), source="SLO", query=version)
-        child["CONTENT_LENGTH"] = "0"
-        response = call(self._app, child)
+        response = call(self._app, _deletion(environ, path, name, version))
         response.discard()
         if response.is_success:
             report.counts[_DELETED] += 1
@@ -239,6 +274,16 @@ class SloDelete:
             report.counts[_MISSING] += 1
         elif len(report.errors) < _ERRORS_SHOWN:
             report.errors.append((quoted(name), response.status_line))
+
+
+def _deletion(environ: Environ, manifest: ClientPath, name: str, version: str = "") -> Environ:
+    child = child_environ(environ, "DELETE", _path(manifest, name), source="SLO", query=version)
+    return child | {"CONTENT_LENGTH": "0", DELETED_WITH: (manifest.container, manifest.obj)}
+
+
+def _of_buckets(names: Sequence[str]) -> list[str]:
+    """Returns the segments that are in a container BUCKET_segments."""
+    return [name for name in names if bucket_of(name.split("/", 2)[1]) is not None]
 
 
 def _manifest_deletion(environ: Environ, path: ClientPath, info: ContainerInfo, version_id: str) -> Environ:

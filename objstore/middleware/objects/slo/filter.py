@@ -18,7 +18,7 @@ from objstore.core.reference_limits import OF_LINKS
 from objstore.core.row_etag import PLACED, STORAGE_CLASS
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
-from objstore.http.wsgi.environ import SOURCE, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.environ import OBJECT_CALL, SOURCE, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
@@ -27,6 +27,7 @@ from objstore.middleware.objects.slo.delete import SloDelete
 from objstore.middleware.objects.slo.headers import add_manifest_headers
 from objstore.middleware.objects.slo.put import SloPut
 from objstore.middleware.objects.slo.read import SloRead
+from objstore.middleware.objects.slo.restore import restore_refusal
 from objstore.middleware.objects.slo.settings import SEGMENT_BYTES_MIN, SloSettings
 from objstore.object_access.listing_rows import pop_parameters, rewrite_listing
 
@@ -65,6 +66,9 @@ class Slo:
                         ReferenceWriter(self._app, environ, path).check_headers()
                 except ReferenceRefused as refused:
                     return refused.response(environ, start_response)
+            if method == "PUT" and requested_version(environ) and (path := client_path_of(environ)) and path.obj:
+                if (unrestorable := restore_refusal(self._app, environ, path)) is not None:
+                    return unrestorable(environ, start_response)
             add_manifest_headers(environ, whole=False)
             if "multipart-manifest" in environ.get("QUERY_STRING", ""):
                 return self._manifest_write(environ, start_response, method)
@@ -79,6 +83,8 @@ class Slo:
             if method == "PUT" and action == "put":
                 return self._put(environ, start_response, path)
             if method == "DELETE" and action == "delete":
+                if OBJECT_CALL in environ:
+                    return self._delete.forecast(environ, path)(environ, start_response)
                 if is_true(query.get("async")) and self._settings.allow_async_delete:
                     return self._delete.leave_to_expirer(environ, start_response, path)
                 return self._delete(environ, start_response, path)

@@ -32,7 +32,7 @@ from objstore.middleware.objects.segments.response import (
     unsatisfiable,
     whole,
 )
-from objstore.middleware.objects.segments.source import SegmentSource, account_of, plain_get
+from objstore.middleware.objects.segments.source import SegmentSource, account_of, manifest_path, plain_get
 from objstore.middleware.objects.slo.headers import (
     SLO_ETAG,
     SLO_SIZE,
@@ -149,7 +149,7 @@ class SloRead:
 
     def _large(self, environ: Environ, path: ClientPath, result: SubResponse, manifest: SloManifest) -> LargeObject:
         etag = result.headers.get(SLO_ETAG) or manifest.etag
-        source = SegmentSource(self._app, environ, "SLO")
+        source = SegmentSource(self._app, environ, "SLO", manifest_path(result, path))
         settings = self._settings
         rate_limiter = SegmentRateLimiter(
             settings.rate_limit_under_size, settings.rate_limit_after_segment, settings.rate_limit_segments_per_sec

@@ -21,6 +21,7 @@ from objstore.core.format_conversion import CONVERT
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath, is_reserved
+from objstore.core.segment_names import SUFFIX as SEGMENTS_SUFFIX
 from objstore.core.uploads import BUCKET_FLAG
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
@@ -83,6 +84,11 @@ class VersionedWrites:
             return _unavailable(environ, start_response)
         if method in ("PUT", "DELETE"):
             note_versioning(environ, info)
+        if path.obj is not None and path.container.endswith(SEGMENTS_SUFFIX):
+            try:
+                self._objects.guard_segment(ObjectRequest.of(environ, path, info))
+            except OperationRefused as refused:
+                return refused.response(environ, start_response)
         if requested is None and info.is_plain and not environ.get("QUERY_STRING"):
             if method in ("GET", "HEAD") or not has_long_body(ObjectRequest(environ, path, info)):
                 return self._app(environ, start_response)  # The service would only forward the request.

@@ -111,7 +111,9 @@ def test_a_deletion_of_current_objects_cannot_remove_a_bucket_that_keeps_them(bu
 def test_a_long_check_continues_after_its_marker_and_a_long_purge_does_not_begin(bucket, monkeypatch):
     monkeypatch.setattr(removal_check, "DURATION_S_MAX", 0)
     monkeypatch.setattr(purge, "CHECK_S_MAX", 0)
-    assert check(bucket) == (200, '{"marker": ""}'), "without rules, the first key stands for all"
+    assert check(bucket, WHOLE | {"segments": False}) == (200, '{"marker": ""}'), (
+        "without rules, the first key stands for all"
+    )
     forbid(bucket, "s3:DeleteObjectVersion", "x/z")
     found = [check(bucket, WHOLE | {"marker": marker}) for marker in ("", "a", "x/b")]
     assert found[:2] == [(200, '{"marker": "a"}'), (200, '{"marker": "x/b"}')] and found[2][0] == 403

@@ -1,0 +1,83 @@
+"""Refuses the restore of a large object whose segments are missing, which would store an unreadable version."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from objstore.authz.check import denial
+from objstore.authz.request_parser import VERSION_PARAMETER
+from objstore.core.names import ClientPath, quoted, wsgi_of
+from objstore.core.uploads import UPLOAD_ID
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ, WSGIApp
+from objstore.http.wsgi.query import only
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.middleware.objects.slo.headers import SLO_ETAG, is_manifest
+from objstore.middleware.objects.slo.manifest import BrokenManifest, Segment, SloManifest
+from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX
+from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.runtime.concurrency.bounded_map import bounded_map
+
+_CONCURRENCY = 8
+
+
+def restore_refusal(app: WSGIApp, environ: Environ, path: ClientPath) -> Response | None:
+    """Checks a PUT that names a version. Other reasons to refuse it are left to the object layer."""
+    version = f"{only(environ, (VERSION_PARAMETER,))}&symlink=get"
+
+    def read(method: str, place: str, query: str = "") -> SubResponse:
+        child = child_environ(environ, method, place, source="SLO", query=query, authorized=True)
+        child.pop(keys.S3_REQUEST, None)
+        response = call(app, child)
+        if method == "HEAD" or not response.is_success:
+            response.discard()
+        if response.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            raise StoreUnavailable("The segments of the version could not be checked.")
+        return response
+
+    def missing(place: str, query: str, depth: int) -> Iterator[str]:
+        response = read("GET", place, query)
+        segments = SloManifest.load(response.read(STORED_BYTES_MAX)).segments if response.is_success else ()
+        stored = [each for each in segments if each.data is None]
+        for segment, is_there in zip(stored, bounded_map(_CONCURRENCY, is_intact, stored), strict=True):
+            if not is_there:
+                yield segment.name
+            elif segment.is_manifest and depth < DEPTH_MAX:
+                yield from missing(place_of(segment), "", depth + 1)
+
+    def place_of(segment: Segment) -> str:
+        return wsgi_of(f"/{path.version}/{path.account}{segment.name}")
+
+    def is_intact(segment: Segment) -> bool:
+        found = read("HEAD", place_of(segment))
+        return (
+            found.is_success and found.headers.get(SLO_ETAG, found.headers.get("etag", "")).strip('"') == segment.etag
+        )
+
+    info = environ[keys.INFO].container(environ, path.account, path.container)
+    reading = child_environ(environ, "GET", environ["PATH_INFO"], source="SLO", query=version)
+    reading.pop(keys.S3_REQUEST, None)
+    if denial(Request(reading), info.read_acl) and denial(Request(environ), info.write_acl):
+        return None  # A stranger causes no reads, and learns nothing.
+    try:
+        head = read("HEAD", environ["PATH_INFO"], version)
+        is_static = is_manifest(head.header_list) and UPLOAD_ID not in head.headers
+        is_empty = "x-object-manifest" in head.headers and head.headers.get("content-length") == "0"
+        if not head.is_success or not (is_static or is_empty):
+            return None
+        names = list(missing(environ["PATH_INFO"], version, 1)) if is_static else []
+    except OperationRefused as refused:
+        return refused.response
+    except BrokenManifest as error:
+        return page(HTTPStatus.CONFLICT, f"The version cannot be restored: {error}")
+    if is_empty:
+        return page(HTTPStatus.CONFLICT, "The version cannot be restored, because all of its segments are missing.")
+    if not names:
+        return None
+    which = quoted(names[0][1:]) + (f" and {len(names) - 1} more" if len(names) > 1 else "")
+    return page(
+        HTTPStatus.CONFLICT, f"The version cannot be restored, because segments are missing or changed: {which}"
+    )
