@@ -14,10 +14,13 @@ from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Any
 
+from objstore.core.activity.actions import OBJECT, s3_action, s3_selector
+from objstore.core.activity.record import S3
 from objstore.core.uploads import UploadState
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response, page
 from objstore.s3.auth.authentication import payload_of
 from objstore.s3.call import S3Call
@@ -69,6 +72,9 @@ def upload_response(
     s3_environ = {**environ, "REQUEST_METHOD": method, policy_values.RESUME_TAG: tag}
     s3_query = {name: query[name] for name in _PARAMETERS if name in query} if "uploadId" in query else {"uploads": ""}
     operation = operation_of(method, target, s3_query) if "uploadId" in query else _create_or_resume
+    notes = notes_of(environ)  # The audit log would otherwise show a change of the bucket, and no key.
+    notes.api, notes.bucket, notes.key = S3, target.bucket or "", target.key
+    notes.action = s3_action(method, OBJECT, s3_selector(s3_query), is_copy="HTTP_X_AMZ_COPY_SOURCE" in environ)
     check_headers(s3_environ, route_of(method, target, s3_query))
     payload = payload_of(s3_environ, None)
     try:

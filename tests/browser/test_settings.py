@@ -100,7 +100,7 @@ def test_a_large_upload_to_a_public_bucket_is_public(owner, cluster, bucket, tmp
     open_settings(owner, bucket)
     set_level(owner, READ)
     owner.presses("Close")
-    owner.changes_module("./sending.js", "SIZES", {"whole": 1_000_000, "piece": 2_000_000})
+    owner.changes_module("./sending.js", "SIZES", {"whole": 1_000_000})
     owner.chooses([tmp_path / "film"])
     owner.sees("1 of 1 file uploaded")
     assert cluster.raw_request("GET", f"/{bucket}/film")[2] == data

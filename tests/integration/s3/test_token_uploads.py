@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes
 from objstore.s3.operations.multipart import completion
 from tests.support.both_apis import Site
 from tests.support.iam import OWNER
@@ -65,3 +66,14 @@ def test_an_upload_gets_the_default_retention_of_its_bucket(site):
     )
     assert send(site, bucket, f"POST&uploadId={upload}", body.encode()).status == 200
     assert site.s3(OWNER, "HEAD", f"/{bucket}/k").headers["x-amz-object-lock-mode"] == "GOVERNANCE"
+
+
+def test_the_record_of_a_request_names_the_operation_and_the_key(site):
+    bucket, notes = site.bucket(), RequestNotes()
+    query = f"s3=upload&key=k&resume=t&method=PUT&partNumber=1&uploadId={create(site, bucket)}"
+    headers = {"x-auth-token": site._token(OWNER)}
+    assert (
+        site.request("POST", f"/v1/AUTH_main/{bucket}", headers, b"x", query, environ={REQUEST_NOTES: notes}).status
+        == 200
+    )
+    assert (notes.action, notes.bucket, notes.key) == ("UploadPart", bucket, "k")
