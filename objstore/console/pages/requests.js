@@ -106,13 +106,16 @@ export async function fetchOk(url, request = {}, meanings = {}) {
 
 /**
  * Returns the message for an error response. The console sends one in JSON, and the proxy sends one line for an invalid
- * name.
+ * name or for a version that cannot be restored.
  *
  * @param {Response} response
  */
 async function explanation(response) {
     if (response.headers.get("content-type")?.startsWith("application/json")) {
         return (await response.json()).error;
+    }
+    if (response.status === 409 && response.headers.get("content-type")?.startsWith("text/plain")) {
+        return (await response.text()).slice(0, 300) || meaningOf(response.status);
     }
     const isLine = response.status === 400 || response.status === 412;
     return meaningOf(response.status, isLine ? (await response.text()).slice(0, 300) : "");

@@ -13,7 +13,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.query import only
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.objects.slo.headers import SLO_ETAG, is_manifest
 from objstore.middleware.objects.slo.manifest import BrokenManifest, Segment, SloManifest
@@ -72,12 +72,15 @@ def restore_refusal(app: WSGIApp, environ: Environ, path: ClientPath) -> Respons
     except OperationRefused as refused:
         return refused.response
     except BrokenManifest as error:
-        return page(HTTPStatus.CONFLICT, f"The version cannot be restored: {error}")
+        return _conflict(f"its manifest is broken: {error}")
     if is_empty:
-        return page(HTTPStatus.CONFLICT, "The version cannot be restored, because all of its segments are missing.")
+        return _conflict("its segments are missing.")
     if not names:
         return None
     which = quoted(names[0][1:]) + (f" and {len(names) - 1} more" if len(names) > 1 else "")
-    return page(
-        HTTPStatus.CONFLICT, f"The version cannot be restored, because segments are missing or changed: {which}"
-    )
+    return _conflict(f"segments are missing or changed: {which}")
+
+
+def _conflict(cause: str) -> Response:
+    body = f"The version cannot be restored, because {cause}".encode("utf-8", "replace")
+    return Response(HTTPStatus.CONFLICT, {"content-type": "text/plain; charset=utf-8"}, body)
