@@ -15,8 +15,10 @@ import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
+from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.runtime.disk import presence
 from objstore.runtime.telemetry.logs import LineRecord, RotatedFile
 
 _ROLE = "changes"
@@ -46,6 +48,11 @@ def note(directory: ClusterDirectory, author: str, *words: str) -> None:
         file.emit(LineRecord("objstore.changes", logging.INFO, text))
     finally:
         file.close()
+
+
+def files(directory: ClusterDirectory) -> list[Path]:
+    """Returns the journal's file and its rotated ones."""
+    return presence.matching(directory.log, f"{directory.log_file(_ROLE, '-').name}*")
 
 
 def current_author(environ: Mapping[str, str]) -> str:

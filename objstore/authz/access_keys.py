@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Any, Protocol
 from urllib.parse import unquote
 
 from objstore.authz.policy.document import AccessPolicy
 from objstore.core.errors import DomainError
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.hooks import Authorize
 
 _SIGNATURE_PARAMETERS = frozenset({"X-Amz-Signature", "X-Amz-Algorithm", "AWSAccessKeyId"})
 _FOUND_IDS_MAX = 4096
@@ -105,6 +106,10 @@ class CombinedAccessKeys:
 
     def __init__(self, sources: Sequence[AccessKeys] = ()) -> None:
         self._sources = tuple(sources)
+        self.link_holders: list[Any] = [source for source in sources if hasattr(source, "link_holder")]
+        """The sources that are also LinkHolders (link_keys.py)."""
+        self.authorize: Authorize | None = next(filter(None, (getattr(s, "authorize", None) for s in sources)), None)
+        """The AUTHORIZE service of the first filter, which also decides the requests of IAM users."""
         chosen = [source.find_chosen for source in sources if hasattr(source, "find_chosen")]
         self._lookups: list[_Lookup] = [*(source.find for source in sources), *chosen]
         self._quick_lookups: list[_Lookup] = [*(getattr(each, "find_loaded", each.find) for each in sources), *chosen]
@@ -124,6 +129,17 @@ class CombinedAccessKeys:
 
     def named(self, user: str) -> Identify | None:
         return next((found for source in self._sources if (found := source.named(user)) is not None), None)
+
+    def generation(self, user: str) -> int:
+        """Returns the generation of a name's present user, or else of its next one (authz/namesakes.py).
+
+        A source without this method has only one generation. Raises UserDirectoryUnavailable.
+        """
+        generations = [source.generation(user) if hasattr(source, "generation") else 0 for source in self._sources]
+        if not any(generations):
+            return 0
+        present = (each for each, source in zip(generations, self._sources, strict=True) if source.named(user))
+        return next(present, max(generations))
 
     def has_account(self, name: str) -> bool:
         """Returns whether a filter may have users in an account or group. A filter without this method may."""

@@ -7,6 +7,8 @@ these. The auth filter marks such a token with the group LIMITED.
 
 from __future__ import annotations
 
+from objstore.authz.iam.principal import IamPrincipal
+from objstore.authz.namesakes import bound_groups
 from objstore.authz.operation import GrantedBy
 from objstore.authz.request_parser import operation_of
 from objstore.core.names import ClientPath
@@ -16,6 +18,14 @@ LIMITED = ".access_key"
 REFUSAL = "An access key cannot change this setting. Log in as account:user with the user's key."
 _SECRET_HEADERS = ("x-account-meta-temp-url-key", "x-container-meta-temp-url-key", "x-container-sync-key")
 _WRITES = ("PUT", "POST", "DELETE")
+
+
+def groups_of(principal: IamPrincipal) -> str:
+    """Returns the REMOTE_USER of an IAM user or a role, whose requests always have these limits."""
+    owner, name, *_, own_id = principal.names
+    # With an empty reseller prefix, the group that has the account's name would own the account.
+    plain = [name] if owner == principal.account else [owner, name]
+    return ",".join([*plain, LIMITED, *(bound_groups(name, own_id) if principal.is_bound else [own_id])])
 
 
 def is_limited(environ: Environ) -> bool:

@@ -12,13 +12,12 @@ from __future__ import annotations
 import base64
 import binascii
 import hmac
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 DIGEST_BYTES = {"sha1": 20, "sha256": 32, "sha512": 64}
 DEPRECATED = frozenset({"sha1"})
 _BY_LENGTH = {2 * size: name for name, size in DIGEST_BYTES.items()}
-_KEY_NAMES = ("temp-url-key", "temp-url-key-2")
 _TEXT_MAX = 256
 
 
@@ -65,14 +64,6 @@ class Signature:
             for key in keys
         ]
         return any(found)
-
-
-def signing_keys(metadata: Mapping[str, str]) -> Sequence[bytes]:
-    """Returns the signing keys in the metadata of an account or a container.
-
-    metadata: WSGI strings by lower-case name, without the prefix.
-    """
-    return [metadata[name].encode("latin-1") for name in _KEY_NAMES if metadata.get(name)]
 
 
 def allowed_digests(wanted: Collection[str]) -> dict[str, list[str]]:

@@ -15,7 +15,7 @@ from objstore.core.object_lock import ON
 from objstore.core.policy import CLASS_NAME
 from objstore.core.reference_limits import Scope, combined, limit_of
 from objstore.http.wsgi.leading_slash import WOULD_COLLIDE, would_collide
-from objstore.object_layer.replicas.headers import NATIVE_NAMES, REDIRECT
+from objstore.object_layer.replicas.headers import NATIVE_NAMES, OF_SITES, REDIRECT
 from objstore.s3.call import S3Call
 from objstore.s3.protocol import storage_classes, tags
 from objstore.s3.protocol.errors import S3Error
@@ -64,7 +64,7 @@ def admitted(
 
 def _checked_reference(call: S3Call, version: ObjectVersion, sender: ReplicaSender | None) -> dict[str, str]:
     """Returns the version's native entries. A symlink or a dynamic manifest is confined to the sender's keys."""
-    native = dict(version.native)
+    native = {name: value for name, value in version.native.items() if sender is None or name not in OF_SITES}
     if "symlink" not in native and any(name.startswith("symlink-") for name in native):
         raise S3Error("InvalidRequest", "The symlink has no target.")
     if not version.is_reference:

@@ -60,16 +60,20 @@ class Site(ProxyClient):
 
     inside: Wraps the proxy in further filters.
     minio: The cluster's MinioSwitches.
+    source: The SectionSource from which the users are reloaded.
     address: The client's address.
     iam_keys: The Signer of each account:user who is an IAM user.
     system: A client below the auth filter and the gatekeeper. It bypasses all rules and sees system metadata.
     """
 
-    def __init__(self, proxy, users=USERS, inside=lambda app: app, minio=None, **settings):
+    def __init__(self, proxy, users=USERS, inside=lambda app: app, minio=None, source=None, **settings):
         app = VersionedWrites(Symlink(inside(proxy.app), SymlinkSettings()), VersionedWritesSettings(), Limits())
         app = CopyFilter(ContainerQuotas(Slo(Dlo(app, DloSettings(), 10_000), SloSettings())), Limits())
         auth = Tempauth(
-            Staticweb(app, StaticwebSettings()), parsed(TempauthSettings, **users), default_key=lambda: bytes(32)
+            Staticweb(app, StaticwebSettings()),
+            parsed(TempauthSettings, **users),
+            default_key=lambda: bytes(32),
+            source=source,
         )
         swift = ListingFormats(
             Bulk(Tempurl(Formpost(auth, FormpostSettings()), TempurlSettings()), BulkSettings(), 1 << 30)
@@ -79,6 +83,7 @@ class Site(ProxyClient):
         proxy.app.take_access_keys([auth.access_keys])
         super().__init__(proxy.app.at_the_edge(Gatekeeper(s3, GatekeeperSettings())))
         self.system = ProxyClient(proxy.app.at_the_edge(app))
+        self.identities = proxy.app.access_keys
         self.address = "127.0.0.1"
         self.iam_keys = {}
         self._tokens = {}

@@ -1,4 +1,4 @@
-"""core/signatures.py: written forms, comparison, keys."""
+"""core/signatures.py: written forms, comparison."""
 
 import base64
 import hashlib
@@ -6,7 +6,7 @@ import hmac
 
 import pytest
 
-from objstore.core.signatures import Signature, allowed_digests, signing_keys
+from objstore.core.signatures import Signature, allowed_digests
 
 KEY, MESSAGE = b"secret", b"GET\n1\n/v1/a/c/o"
 DIGESTS = {name: hmac.digest(KEY, MESSAGE, name) for name in ("sha1", "sha256", "sha512")}
@@ -49,12 +49,6 @@ def test_any_key_and_any_message_will_do():
     assert not signature.is_of([MESSAGE], [b"other"])
     assert not signature.is_of([b"other"], [KEY])
     assert not signature.is_of([MESSAGE], [])
-
-
-def test_keys_of_metadata_are_bytes_and_blank_ones_do_not_count():
-    meta = {"temp-url-key": "\xc3\xa9", "temp-url-key-2": "", "color": "red"}
-    assert signing_keys(meta) == [b"\xc3\xa9"]
-    assert signing_keys({"temp-url-key": "1", "temp-url-key-2": "2"}) == [b"1", b"2"]
 
 
 def test_sha1_is_said_to_be_old():

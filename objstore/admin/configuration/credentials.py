@@ -17,14 +17,14 @@ from objstore.cluster.configuration.document import ClusterConfig, ConfigEntry
 from objstore.config.errors import ConfigError
 from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
-from objstore.middleware.auth.tempauth.users import PREFIXES
+from objstore.middleware.auth.tempauth.users import GENERATION_LINE, PREFIXES
 from objstore.middleware.encryption.keymaster import SECRET
 from objstore.middleware.encryption.root_secrets import decoded
 
 ROOT_SECRET = f"keymaster.{SECRET}"
 TOKEN_KEYS = "tempauth.fernet_keys"
 _PREFIXES = {
-    "tempauth": (*PREFIXES, KEY_LINE, CHOSEN_LINE, "fernet_keys"),
+    "tempauth": (*PREFIXES, GENERATION_LINE, KEY_LINE, CHOSEN_LINE, "fernet_keys"),
     "ldapauth": (KEY_LINE, CHOSEN_LINE),
     "keymaster": (SECRET,),
 }

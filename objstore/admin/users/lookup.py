@@ -40,7 +40,7 @@ def look_up_user(directory: ClusterDirectory, user: str) -> UserLookup:
         return UserLookup(True)
     holder = next((pair.identity for pair in keys.pairs() if pair.id == name), "")
     try:
-        iam = green.in_hub(partial(_iam_directory, directory, account))
+        iam = read_iam_directory(directory, account)
     except IdentitiesUnavailable:
         return UserLookup(False, holder, may_be_elsewhere=True, is_iam_unread=True)
     if iam is not None:
@@ -50,6 +50,11 @@ def look_up_user(directory: ClusterDirectory, user: str) -> UserLookup:
         if not holder and (found := iam.holder(name)):
             holder = found.stands_for or f"{account}:{found.name}"
     return UserLookup(False, holder, keys.has_ldap or KEYSTONE_ID.fullmatch(account) is not None)
+
+
+def read_iam_directory(directory: ClusterDirectory, account: str) -> IamDirectory | None:
+    """Reads an account's directory from the running cluster. Raises IdentitiesUnavailable, ConfigError or OSError."""
+    return green.in_hub(partial(_iam_directory, directory, account))
 
 
 def _iam_directory(directory: ClusterDirectory, account: str) -> IamDirectory | None:

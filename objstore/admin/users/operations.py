@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
@@ -17,12 +18,17 @@ from objstore.admin.configuration.node_files import NodeFiles
 from objstore.admin.users import token_keys
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.iam_users import IamUser, read_iam_users
+from objstore.admin.users.lookup import read_iam_directory
 from objstore.admin.users.propagation import send_access_keys, send_user
+from objstore.admin.users.removals import removed_users
 from objstore.admin.users.shared_edit import EditOutcome, edit_everywhere
 from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, UserFile
+from objstore.authz.iam.directory import IamDirectory
 from objstore.cluster.agent.client import CoordinatorClient, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.state.members import ClusterMember
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.middleware.auth.tempauth.users import User, option_for
@@ -140,9 +146,16 @@ class LocalUsers:
 
     def add(self, user: NewUser) -> list[str]:
         """Adds a user, who inherits no access key that a cut-off node has given to a removed user of that name."""
+        iam = self._iam_directory(user.account)
 
         def edit() -> None:
-            self._users().add(user)
+            users = self._users()
+            if users.line(user.account, user.name) is None:
+                _check_not_in_iam(user, iam.without_outdated(users.generation))
+                was_used = user.name in iam.retired or str(user) in removed_users(self.directory)
+                if was_used and not users.generation(str(user)):
+                    users.retire(str(user))
+            users.add(user)
             self._keys().revoke_all(f"{user.account}:{user.name}")
 
         return self._edit_user(edit, user.account, user.name, "add", *group_words(user.groups))
@@ -170,6 +183,8 @@ class LocalUsers:
             users = self._users()
             if not is_multi_node(self.directory):
                 users.find(account, name)
+            if users.line(account, name) is not None:
+                users.retire(f"{account}:{name}")
             users.discard(account, name)
 
         return self._edit_user(edit, account, name, "remove")
@@ -232,9 +247,18 @@ class LocalUsers:
     def _edit_user(self, edit: Callable[[], object], account: str, name: str, action: str, *words: str) -> list[str]:
         """Changes a user's line. It is stored even if it is unchanged here, so that a command can be repeated."""
         send = partial(send_user, self.directory, account, name)
-        outcome = edit_everywhere(self.directory, self.author, edit, send, [_entry_name(account, name)])
+        names, is_checked = [_entry_name(account, name)], self.keeps_administrator and action in ("groups", "remove")
+        outcome = edit_everywhere(self.directory, self.author, edit, send, names, reads_all_users=is_checked)
         journal.note(self.directory, self.author, "user", action, f"{account}:{name}", *words)
         return self._reported(outcome, "remove" if action == "remove" else "push", f"{account}:{name}")
+
+    def _iam_directory(self, account: str) -> IamDirectory:
+        """Returns an empty directory while IAM cannot be read, so that an operator can always regain access."""
+        found = None
+        if lock.is_held(self.directory.run):
+            with suppress(DomainError, ConfigError):
+                found = read_iam_directory(self.directory, account)
+        return found or IamDirectory(account, account)
 
     def _check_not_last(self, identity: str) -> None:
         if self.keeps_administrator and [each.identity for each in self.all() if RESELLER_ADMIN in each.groups] == [
@@ -252,6 +276,14 @@ class LocalUsers:
 
     def _keys(self) -> AccessKeyFile:
         return AccessKeyFile.open(self.directory, Fs())
+
+
+def _check_not_in_iam(user: NewUser, iam: IamDirectory) -> None:
+    if (found := iam.users.get(user.name.lower())) is not None:
+        raise UserError(
+            f"the account {user.account} already has the IAM user {found.name}; choose another name, or first delete "
+            "that user"
+        )
 
 
 def _entry_name(account: str, name: str) -> str:

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from objstore.admin.configuration.credentials import applicable_edits
 from objstore.admin.configuration.replica import ConfigReplica, locked_replica, self_correcting, send_to_others
 from objstore.admin.fan_out import query_other_nodes
-from objstore.admin.users.user_file import UserError, locked
+from objstore.admin.users.removals import retire_removed
+from objstore.admin.users.user_file import TEMPAUTH, UserError, locked
 from objstore.cluster.agent.client import CoordinatorClient, is_multi_node
 from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S
 from objstore.cluster.configuration.document import ClusterConfig
@@ -16,9 +17,11 @@ from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.state.members import ClusterMember
 from objstore.core.errors import DomainError
+from objstore.middleware.auth.tempauth.users import PREFIXES
 from objstore.proxy.register import RegisterUnavailable
 
 _ATTEMPTS = 10
+_USER_ENTRIES = tuple(f"{TEMPAUTH}.{prefix}" for prefix in PREFIXES)
 _UNSTORED = (
     "the cluster's configuration cannot be stored now; this node adds the change when it can, unless another node "
     "has changed the same user or key by then"
@@ -54,20 +57,29 @@ def edit_everywhere(
     edit: Callable[[], object],
     send_lines: LineSender,
     names: Collection[str] = (),
+    *,
+    reads_all_users: bool = False,
 ) -> EditOutcome:
     """Calls edit() on current files, and returns when the result is in effect on every node that responds.
 
     edit: Changes this node's files. It is called again if another node has changed the same line meanwhile.
     names: Entries to store even if edit() leaves their lines unchanged.
+    reads_all_users: edit() depends on the other users, so it is also called again if one of them has changed.
     Raises UserError, ConfigError, LockTimeout or OSError.
     """
     if not is_multi_node(directory):
         with locked(directory):
+            retire_removed(directory)
             edit()
+            retire_removed(directory)
         return EditOutcome()
     try:
         with locked_replica(directory) as replica:
-            config, unstored = _store(replica, author, edit, names)
+            with locked(directory):
+                retire_removed(directory)
+            config, unstored = _store(replica, author, edit, names, reads_all_users=reads_all_users)
+            with locked(directory):
+                retire_removed(directory)
         replies, problems = send_to_others(directory, config, unstored=unstored)
         pending = set() if unstored else self_correcting(directory, config, problems)
         earlier = [name for name, reply in replies.items() if reply.config is None]
@@ -94,7 +106,7 @@ def send_lines_to(directory: ClusterDirectory, send: LineSender, nodes: Collecti
 
 
 def _store(
-    replica: ConfigReplica, author: str, edit: Callable[[], object], names: Collection[str]
+    replica: ConfigReplica, author: str, edit: Callable[[], object], names: Collection[str], *, reads_all_users: bool
 ) -> tuple[ClusterConfig, dict[str, str | None]]:
     """Returns the node's configuration, and the edited values that it lacks because the register is unavailable."""
     directory = replica.files.directory
@@ -111,7 +123,7 @@ def _store(
         values = {name: after.get(name) for name in (*changed, *names)}
         try:
             if base is not None:
-                return replica.synchronize(author, _unless_overtaken(base, values)).config, {}
+                return replica.synchronize(author, _unless_overtaken(base, values, reads_all_users)).config, {}
         except RegisterUnavailable:
             pass
         except _Overtaken:
@@ -123,13 +135,16 @@ def _store(
 
 
 def _unless_overtaken(
-    base: ClusterConfig, values: Mapping[str, str | None]
+    base: ClusterConfig, values: Mapping[str, str | None], reads_all_users: bool
 ) -> Callable[[ClusterConfig], Mapping[str, str | None]]:
     def changes(config: ClusterConfig) -> Mapping[str, str | None]:
         # An equal value may be that of this command's own write, whose outcome was in doubt.
         if any(
             config.entries.get(name) != base.entries.get(name) and config.value(name) != values[name] for name in values
         ):
+            raise _Overtaken
+        users = (name for name in config.entries if name.startswith(_USER_ENTRIES) and name not in values)
+        if reads_all_users and any(config.value(name) != base.value(name) for name in users):
             raise _Overtaken
         return values
 

@@ -18,7 +18,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.config.comments import has_comment
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.inifile import IniEntry
-from objstore.middleware.auth.tempauth.users import User, option_for, parse_users
+from objstore.middleware.auth.tempauth.users import GENERATION_LINE, User, option_for, parse_generations, parse_users
 from objstore.runtime.disk.fs import Fs
 
 TEMPAUTH = "tempauth"
@@ -117,6 +117,18 @@ class UserFile:
         """Removes a user. Raises UserError if there is no such user."""
         self._file.remove(self._find(account, name)[1])
 
+    def generation(self, identity: str) -> int:
+        """Returns the number of removed users with this account:user name."""
+        return self._generations().get(identity, 0)
+
+    def retire(self, identity: str) -> None:
+        """Raises the generation of a name, so that nothing which was granted to it so far applies any more."""
+        option, value = GENERATION_LINE + option_for(*parse_name(identity)), str(self.generation(identity) + 1)
+        if option in self._file.entries:
+            self._file.replace(self._file.entries[option], value)
+        else:
+            self._file.insert(f"{option} = {value}", None)
+
     def put_token_key(self, key: str, *, is_first: bool, keep: int) -> None:
         """Puts a key into fernet_keys. Raises UserError.
 
@@ -154,10 +166,14 @@ class UserFile:
         raise UserError(f"no user {account}:{name}; known users: {known or 'none'}")
 
     def _entries(self) -> Iterator[tuple[User, IniEntry]]:
+        generations = self._generations()
         for option, entry in self._file.entries.items():
             users, _ = parse_users({option: entry.value})
             for user in users.values():
-                yield user, entry
+                yield user.of_generation(generations.get(user.identity, 0)), entry
+
+    def _generations(self) -> dict[str, int]:
+        return parse_generations({option: entry.value for option, entry in self._file.entries.items()})[0]
 
 
 def parse_name(text: str) -> tuple[str, str]:

@@ -7,9 +7,12 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
+from objstore.authz.iam.directory import derived_id
+from objstore.authz.iam.grantees import Grantees
 from objstore.authz.iam.sealed_ids import OWNER_BYTES_MAX
+from objstore.authz.namesakes import ID_MARK, generation_name, split_generation
 from objstore.authz.policy.bindings import decode_bindings, encode_bindings
-from objstore.authz.policy.document import ID_MARK, ROLE_MARK, principals_of
+from objstore.authz.policy.document import ROLE_MARK, principals_of
 from objstore.core.errors import BadRequest
 
 if TYPE_CHECKING:
@@ -44,6 +47,8 @@ class PrincipalBinder:
                 bindings[name] = names
             elif is_denied and not self._may_exist(name):
                 raise BadRequest(f"The Deny for {written[:128]} would never apply: that principal does not exist.")
+            elif ":" in name and (next_user := self._of_generation(name)) != name:
+                bindings[name] = [next_user]
         return encode_bindings(text, bindings) if has_users else ""
 
     def shown(self, text: str, bindings: str) -> str:
@@ -52,15 +57,33 @@ class PrincipalBinder:
         A client that edits the result and stores it again therefore grants nothing to a later user of an old name.
         """
         names = decode_bindings(text, bindings)
-        if not names:
-            return text
-        content, is_changed = json.loads(text), False
-        for _, values, position, name in self._principals(content):
-            if len(names.get(name, ())) == 1 and ID_MARK in names[name][0]:
-                current = self._current(name, names[name][0].partition(ID_MARK)[2], values[position])
+        try:
+            content, is_changed = json.loads(text), False
+            principals = list(self._principals(content))
+        except ValueError, LookupError, TypeError, AttributeError, BadRequest:
+            return text  # Its owner must be able to see a policy that an earlier release has accepted.
+        for _, values, position, name in principals:
+            if ":" in name:
+                stored = [name] if names is None else names.get(name, [name])
+                current = self._shown(name, stored, values[position], is_bound=names is not None)
                 is_changed |= current != values[position]
                 values[position] = current
         return json.dumps(content, separators=(",", ":")) if is_changed else text
+
+    def _shown(self, name: str, stored: list[str], written: str, *, is_bound: bool) -> str:
+        """Returns one principal as shown() shows it. stored: The names that it stands for."""
+        external = next((each for each in stored if ID_MARK not in each or split_generation(each)), None)
+        if external is None:
+            return self._current(name, stored[0].partition(ID_MARK)[2], written) if len(stored) == 1 else written
+        if is_bound:
+            user, generation = split_generation(external) or (external, 0)
+            is_removed = generation < self._identities.generation(user)
+        else:
+            is_removed = Grantees(self._identities).shown(external) is None
+        if not is_removed:
+            return written
+        others = [each for each in stored if each != external]
+        return self._shown(name, others, written, is_bound=is_bound) if others else derived_id(external)
 
     def _principals(self, content: Mapping[str, Any]) -> Iterator[tuple[bool, Any, Any, str]]:
         """Yields (whether it is denied, the JSON value that holds it, its position there, its name) by principal."""
@@ -82,7 +105,7 @@ class PrincipalBinder:
         """Returns the names that a user or a role stands for. Raises BadRequest."""
         owner, kind = name.partition(":")[0], _kind(name)
         external = None if kind == "role" else self._identities.external_name(name)
-        names = [] if external is None else [external]
+        names = [] if external is None else [self._of_generation(external)]
         directory = self._directory(owner)
         entry = None if directory is None else directory.identities(kind).get(_last_part(name).lower())
         if directory is None or entry is None:
@@ -94,8 +117,11 @@ class PrincipalBinder:
                 return names
             raise BadRequest(f"Invalid principal in policy: {written[:128]}. Write {directory.arn_of(kind, entry)}.")
         if is_for_external and self._may_exist(own := f"{owner}:{entry.name}"):
-            names.append(self._identities.external_name(own) or own)
+            names.append(self._of_generation(self._identities.external_name(own) or own))
         return sorted({directory.id_name(entry), *names})
+
+    def _of_generation(self, user: str) -> str:
+        return generation_name(user, self._identities.generation(user))
 
     def _may_exist(self, name: str) -> bool:
         """Returns whether an account or an external user exists, or cannot be looked up."""

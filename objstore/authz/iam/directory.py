@@ -11,7 +11,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
@@ -19,9 +19,10 @@ from objstore.authz.built_in_users import BUILT_IN_USERS
 from objstore.authz.iam.aws_policies import AWS_POLICIES, AWS_POLICY_ARN
 from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.principal import ExternalUser, IamPrincipal
+from objstore.authz.namesakes import ID_MARK, generation_in
 from objstore.authz.policy.bindings import bound
 from objstore.authz.policy.condition_keys import PRINCIPAL_TAG
-from objstore.authz.policy.document import ID_MARK, ROLE_MARK, UNREADABLE, AccessPolicy
+from objstore.authz.policy.document import ROLE_MARK, UNREADABLE, AccessPolicy
 from objstore.authz.policy.identity_policy import stored_identity_policy, stored_trust_policy
 
 USER, GROUP, ROLE, POLICY, PROVIDER = "user", "group", "role", "policy", "oidc-provider"
@@ -85,9 +86,11 @@ class IamIdentity(IamEntry):
     secret: The secret from which a role's sessions are derived. It is never shown.
     is_disabled: Whether a user's keys are refused, or a group's policies are suspended.
     stands_for: For the user that holds the service accounts of an owner of the account, that owner's name.
+    is_bound: Whether grants know a user or a role only by its ID. Earlier releases also stored its name in them.
+    generation: The generation of the external user to whom a user's policies apply (authz/namesakes.py).
 
-    Earlier releases refuse a directory with further fields. The properties below therefore use fields that their kind
-    of identity has no other use for. The last two fields and each key's `service` are stored in `secret`.
+    The properties below use fields that their kind of identity has no other use for. `is_disabled`, `stands_for` and
+    each key's `service` are stored in `secret`.
     """
 
     inline: dict[str, str] = field(default_factory=dict)
@@ -100,6 +103,8 @@ class IamIdentity(IamEntry):
     secret: str = field(default="", repr=False)
     is_disabled: bool = False
     stands_for: str = ""
+    is_bound: bool = False
+    generation: int = 0
 
     @property
     def is_standalone(self) -> bool:
@@ -158,6 +163,7 @@ class IamDirectory:
     """account: The storage account, such as AUTH_test.
     owner: The name of that account in ARNs.
     changes: The random IDs of the latest changes, by which a writer recognizes that its own was stored.
+    retired: The former names of users that were not bound. ACLs may still have grants to them.
     """
 
     account: str
@@ -168,6 +174,7 @@ class IamDirectory:
     policies: dict[str, ManagedPolicy] = field(default_factory=dict)
     providers: dict[str, IamProvider] = field(default_factory=dict)
     changes: list[str] = field(default_factory=list)
+    retired: list[str] = field(default_factory=list)
 
     def identities(self, kind: str) -> dict[str, IamIdentity]:
         return {USER: self.users, GROUP: self.groups, ROLE: self.roles}[kind]
@@ -205,6 +212,37 @@ class IamDirectory:
         """Returns the name that a user or a role keeps when it is renamed."""
         return f"{self.owner}:{ID_MARK}{identity.id}"
 
+    def identity_named(self, name: str) -> IamIdentity | None:
+        """Returns the user or the role that an ACL means by account:name, account:path/name or account::role/name."""
+        own = name.partition(":")[2]
+        table, mark = (self.roles, ROLE_MARK) if own.startswith(ROLE_MARK) else (self.users, "")
+        found = table.get(own.rpartition("/")[2].lower())
+        return found if found is not None and own in (mark + found.name, found.path[1:] + found.name) else None
+
+    def name_with_id(self, id_name: str) -> str | None:
+        """Reverses id_name() to the plain name, or returns None if the user or the role has been deleted."""
+        for table, mark in ((self.users, ""), (self.roles, ROLE_MARK)):
+            for each in table.values():
+                if self.id_name(each) == id_name:
+                    return f"{self.owner}:{mark}{each.name}"
+        return None
+
+    def unbound_names(self) -> set[str]:
+        """Returns the names of the users to whom grants by name apply."""
+        return {user.name for user in self.users.values() if user.is_standalone and not user.is_bound}
+
+    def without_outdated(self, generation: Callable[[str], int]) -> IamDirectory:
+        """Returns the directory without the users that held the policies of a removed external user.
+
+        generation: Returns the present generation of account:user.
+        """
+        users = {
+            key: user
+            for key, user in self.users.items()
+            if user.is_standalone or user.generation >= generation(f"{self.owner}:{user.name}")
+        }
+        return replace(self, users=users)
+
     def policy(self, arn: str) -> ManagedPolicy | None:
         """Returns the account's own or the AWS-managed policy with this ARN."""
         found = self.policies.get(arn.rpartition("/")[2].lower())
@@ -224,15 +262,13 @@ class IamDirectory:
 
     def user_principal(self, user: IamIdentity) -> IamPrincipal:
         """Returns the principal of a request that is signed with one of the user's IAM access keys."""
-        with_path = f"{self.owner}:{user.path[1:]}{user.name}"
-        names = (self.owner, f"{self.owner}:{user.name}", with_path, self.id_name(user))
+        with_path = [] if user.is_bound else [f"{self.owner}:{user.path[1:]}{user.name}"]
+        names = (self.owner, f"{self.owner}:{user.name}", *with_path, self.id_name(user))
         arn = self.arn_of(USER, user)
         values = {"aws:principalarn": (arn,), "aws:username": (self.minio_name(user),), **_tag_values(user)}
         policy = self._policy_of([(USER, user), *((GROUP, self.groups[name]) for name in user.groups)])
-        boundary = self._boundary_of(user)
-        return IamPrincipal(
-            self.account, names, arn, policy, boundary, values, is_external=False, stands_for=user.stands_for
-        )
+        principal = IamPrincipal(self.account, names, arn, policy, self._boundary_of(user), values, is_external=False)
+        return replace(principal, stands_for=user.stands_for, is_bound=user.is_bound)
 
     def key_principal(self, user: IamIdentity, key_id: str) -> IamPrincipal:
         """Like user_principal(), with the key's ID, and its policy if it is a service account."""
@@ -247,12 +283,16 @@ class IamDirectory:
         arn = self.arn_of(ROLE, role)
         values = {"aws:principalarn": (arn,), "aws:principaltype": ("AssumedRole",), "aws:username": ()}
         policy, boundary = self._policy_of([(ROLE, role)]), self._boundary_of(role)
-        return IamPrincipal(self.account, names, arn, policy, boundary, values | _tag_values(role), is_external=False)
+        values |= _tag_values(role)
+        return IamPrincipal(
+            self.account, names, arn, policy, boundary, values, is_external=False, is_bound=role.is_bound
+        )
 
     def external_principal(self, external: ExternalUser) -> IamPrincipal | None:
         """Returns the policies of the IAM user and the external groups with the same names, or None without any."""
         user = self.users.get(external.name.lower()) if external.name.isascii() else None
-        if user is not None and user.is_standalone:
+        generation = generation_in(external.groups, f"{external.owner}:{external.name}")
+        if user is not None and (user.is_standalone or user.generation != generation):
             user = None
         named = (self.groups.get(name.lower()) for name in external.groups if name.isascii())
         holders = [(GROUP, group) for group in named if group is not None and group.path == EXTERNAL_PATH]
@@ -305,15 +345,17 @@ class IamDirectory:
         for table in ("users", "groups", "roles"):
             content[table] = {key: _identity(each) for key, each in content[table].items()}
         for user in content["users"].values():
-            user.id = user.id or _derived_id(content["owner"], user)
+            user.id = user.id or derived_id(f"{content['owner']}:{user.name}:{user.created_s}")
+            if user.keys:  # Whoever has these keys is not an external user who gets the same name later.
+                user.make_standalone()
         content["policies"] = {key: _managed_policy(each) for key, each in content["policies"].items()}
         content["providers"] = {key: IamProvider(**each) for key, each in content["providers"].items()}
         return cls(**content)
 
 
-def _derived_id(owner: str, user: IamIdentity) -> str:
-    """Returns the ID of a user whom an earlier release created without one. The next change stores it."""
-    digest = hashlib.sha256(f"{owner}:{user.name}:{user.created_s}".encode()).digest()
+def derived_id(seed: str) -> str:
+    """Returns an ID for a user who has none, such as one whom an earlier release created."""
+    digest = hashlib.sha256(seed.encode("utf-8", "surrogateescape")).digest()
     return USER_ID_PREFIX + base64.b32encode(digest).decode()[:17]
 
 
@@ -322,7 +364,7 @@ def _tag_values(entry: IamEntry) -> dict[str, tuple[str, ...]]:
 
 
 def _fields(value: Any) -> dict[str, object]:
-    """Returns the stored fields of an entry, which are those that every release knows."""
+    """Returns the stored fields of an entry."""
     fields = {name: getattr(value, name) for name in value.__dataclass_fields__}
     if isinstance(value, IamAccessKey):
         del fields["service"]

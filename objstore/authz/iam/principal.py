@@ -43,6 +43,7 @@ class IamPrincipal:
     key_policy: The policy of the service account that signed, which acts as a second boundary, or None.
     stands_for: The owner whose service accounts this user holds, or "". Limits and usage count it as that owner.
     key_id: The IAM access key that signed, or from which the user's session was made. Otherwise ''.
+    is_bound: Whether only grants to its ID apply to it, and none to its name (authz/namesakes.py).
     """
 
     account: str
@@ -55,6 +56,7 @@ class IamPrincipal:
     key_policy: AccessPolicy | None = None
     stands_for: str = ""
     key_id: str = ""
+    is_bound: bool = False
 
     def decisive(self, request: PolicyRequest) -> PolicyStatement | None:
         """Returns the Deny or the Allow that decides a request, or None if the principal has no permission for it."""

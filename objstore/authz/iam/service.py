@@ -10,8 +10,10 @@ from objstore.authz.access_keys import AccessKey, UserDirectoryUnavailable
 from objstore.authz.iam.directory import IamDirectory
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
 from objstore.authz.iam.sealed_ids import SealedIds
+from objstore.authz.link_keys import LinkHolders
 from objstore.core.errors import DomainError
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.hooks import Authorize
 
 IDENTITIES = "objstore.identities"
 """The environ key of the IdentityService. It is set before the first filter of a client pipeline runs."""
@@ -75,11 +77,28 @@ class IdentityService(Protocol):
     def external_name(self, user: str) -> str | None:
         """Returns an auth filter's spelling of the user with this account:user name or its lower case, or None."""
 
+    def generation(self, user: str) -> int:
+        """Returns the generation of the external user with this account:user name, or else of the next one."""
+
+    def link_holders(self) -> list[LinkHolders]:
+        """Returns the auth filters whose users can be the authors of keys for links."""
+
+    def authorizer(self) -> Authorize | None:
+        """Returns the AUTHORIZE service for IAM users, or None if no auth filter offers it outside of a request."""
+
     def has_account(self, owner: str) -> bool:
         """Returns whether an auth filter may have users in an account."""
 
     def can_list_users(self, owner: str) -> bool:
         """Returns False for an account that may be a Keystone project, whose users cannot be looked up."""
+
+
+def policy_generation(identities: IdentityService, user: str) -> int:
+    """Returns the generation of the external user to whom an IAM user's policies would apply, whatever its case."""
+    owner, _, name = user.partition(":")
+    if not (identities.generation(user) or identities.generation(f"{owner}:{name.lower()}")):
+        return 0
+    return identities.generation(identities.external_name(user) or user)
 
 
 def principal_of(environ: Environ) -> IamPrincipal | None:

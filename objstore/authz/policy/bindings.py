@@ -4,9 +4,9 @@ A policy is stored as its author wrote it, which earlier releases can read. Its 
 
     ["<digest of the policy>", {"test:team/ann": ["test::id/AIDA…"]}]
 
-Each entry replaces a principal's name by the names that it stands for. A principal without an entry matches only an
-external user, because those have no IDs. A policy without bindings of its own digest was stored by an earlier release,
-and matches every caller by name.
+Each entry replaces a principal's name by the names that it stands for. A principal without an entry matches only the
+first external user of that name. A policy without bindings of its own digest was stored by an earlier release, and
+matches every caller who has a plain name (authz/namesakes.py).
 """
 
 from __future__ import annotations

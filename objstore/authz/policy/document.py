@@ -25,6 +25,7 @@ from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 from typing import Any
 
+from objstore.authz.namesakes import ID_MARK
 from objstore.authz.operation import KeyCoverage
 from objstore.authz.policy.actions import BUCKET_ACTIONS, OBJECT_ACTIONS
 from objstore.authz.policy.aws_actions import OF_BUCKETS, OF_IDENTITIES, OWN_SERVICES, UNSUPPORTED_ACTIONS
@@ -55,8 +56,6 @@ _PRINCIPAL_FIELDS = frozenset({"Principal", "NotPrincipal"})
 _IAM_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:(iam|sts)::([^:]*):(?:(root)|([a-z-]+)/(.+))")
 ROLE_MARK = ":role/"
 """What distinguishes a role's name from a user's: the role backup of the account test is `test::role/backup`."""
-ID_MARK = ":id/"
-"""What precedes the ID of an IAM user or a role among its names: `test::id/AIDA…`. No later identity gets that name."""
 _S3_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:s3:[^:]*:[^:]*:(.+)", re.DOTALL)
 _ANY_PRINCIPAL = "*"
 _UNSUPPORTED = frozenset(action.lower() for action in UNSUPPORTED_ACTIONS)

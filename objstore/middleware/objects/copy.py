@@ -26,7 +26,7 @@ from objstore.core.http.headers import BODY_CHECKSUM, RESPONSE_HEADERS, environ_
 from objstore.core.limits import Limits
 from objstore.core.names import RESERVED, ClientPath, client_path, quoted, text_of, wsgi_of
 from objstore.core.object_lock import LOCK
-from objstore.core.reference_limits import DELETES, DYNAMIC_READS, READS
+from objstore.core.reference_limits import AUTHORS, DELETES, DYNAMIC_AUTHORS, DYNAMIC_READS, READS
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
@@ -66,7 +66,7 @@ _NOT_FOR_THE_TARGET = (
 _SOURCE_QUERY = frozenset({"multipart-manifest", "part-number", "symlink", "version-id", "at"})
 _LINK = frozenset({"x-symlink-target", "x-symlink-target-account", "x-symlink-target-etag"})
 """The headers of a symlink that is copied as a symlink. The copy has the same target."""
-_LIMITS = (READS, DELETES, DYNAMIC_READS)
+_LIMITS = (READS, DELETES, DYNAMIC_READS, AUTHORS, DYNAMIC_AUTHORS)
 _SYSMETA = "x-object-sysmeta-"
 _NOT_COPIED = RESPONSE_HEADERS | {
     "content-type",  # Merged separately, because an empty value from the client counts as absent.

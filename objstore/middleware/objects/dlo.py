@@ -4,7 +4,8 @@ An object with X-Object-Manifest: container/prefix reads as the concatenation of
 container, in listing order. Each request lists the segments again.
 
 The listing and the segments are read with the client's own permissions, never with an authorization that covered only
-the manifest (CVE-2015-5223). They must also be within the manifest's limits (core/reference_limits.py).
+the manifest (CVE-2015-5223). They must also be within the manifest's limits (core/reference_limits.py). Its
+author must still be allowed to read the segments that are newer than it (reference_authors.py).
 
 If the listing is longer than one page, the segments are streamed as they are listed. The length and the ETag are then
 unknown, and Range is ignored.
@@ -16,6 +17,7 @@ import hashlib
 import json
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import quote, unquote
 
@@ -30,6 +32,7 @@ from objstore.core.http.ranges import ByteSpan
 from objstore.core.names import RESERVED, ClientPath, text_of, wsgi_of
 from objstore.core.reference_limits import (
     BEYOND_LIMITS,
+    DYNAMIC_AUTHORS,
     DYNAMIC_READS,
     LIMITS,
     OF_LINKS,
@@ -45,6 +48,8 @@ from objstore.http.wsgi.listing_rows import LISTING_BYTES_MAX, is_json_listing
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.middleware.objects import reference_authors
+from objstore.middleware.objects.reference_authors import ReferenceAuthors, joined_authors
 from objstore.middleware.objects.segments.body import SegmentBody, SegmentRateLimiter
 from objstore.middleware.objects.segments.piece import Part, SegmentFailed, SegmentPiece
 from objstore.middleware.objects.segments.response import (
@@ -56,6 +61,7 @@ from objstore.middleware.objects.segments.response import (
 )
 from objstore.middleware.objects.segments.source import SegmentSource, account_of, plain_get
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.wire.container_update import ROW_ETAG
 
 SOURCE = "DLO"
@@ -102,20 +108,31 @@ class _NoListing(Exception):
         self.answer = answer
 
 
-class _Segments:
-    """A paged listing of the segments for one request. `root` is /version/account/container, as text."""
+class _Withdrawn(SegmentFailed):
+    """An author may not read a segment. The error does not name that segment."""
 
-    def __init__(self, app: WSGIApp, environ: Environ, root: str, prefix: str, page_rows: int) -> None:
+    def __init__(self, status: int, why: str) -> None:
+        super().__init__("", why, status)
+        self.response = page(status, why)
+
+
+class _Segments:
+    """A paged listing of the segments for one request."""
+
+    def __init__(
+        self, app: WSGIApp, environ: Environ, version: str, scope: Scope, authors: ReferenceAuthors, page_rows: int
+    ) -> None:
         self._app = app
         self._environ = environ
-        self._root = root
-        self._prefix = prefix
+        self._root = f"/{version}/{scope.account}/{scope.container}"
+        self._scope = scope
+        self._authors = authors
         self._page_rows = page_rows
         self._marker = ""
 
     def next_page(self) -> tuple[list[_Segment], bool]:
         """Returns (segments, whether more may follow). Raises _NoListing or SegmentFailed."""
-        query = f"format=json&prefix={quote(self._prefix)}&marker={quote(self._marker)}"
+        query = f"format=json&prefix={quote(self._scope.name)}&marker={quote(self._marker)}"
         child = child_environ(self._environ, "GET", wsgi_of(self._root), source=SOURCE, query=query)
         result = call(self._app, child)
         if result.status == HTTPStatus.NO_CONTENT:
@@ -126,6 +143,7 @@ class _Segments:
         rows = [row for row in json.loads(result.read(LISTING_BYTES_MAX)) if "name" in row]
         if rows:
             self._marker = rows[-1]["name"]
+        self._check_authors(rows)
         return bounded_map(_HEAD_CONCURRENCY, self._segment, rows) if _has_links(rows) else [
             self._segment(row) for row in rows
         ], len(rows) >= self._page_rows
@@ -136,6 +154,14 @@ class _Segments:
         while has_more:
             found, has_more = self.next_page()
             yield from found
+
+    def _check_authors(self, rows: list[dict[str, Any]]) -> None:
+        turns = TimeSlice()
+        for row in rows if self._authors else ():
+            turns.give()
+            written_s = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
+            if refused := self._authors.refusal(self._scope._replace(name=row["name"], is_prefix=False), written_s):
+                raise _Withdrawn(*refused)
 
     def _segment(self, row: dict[str, Any]) -> _Segment:
         path = wsgi_of(f"{self._root}/{row['name']}")
@@ -204,14 +230,17 @@ class Dlo:
         limits = combined(environ.get(LIMITS), headers.get(OF_LINKS), headers.get(DYNAMIC_READS))
         if not permits(limits, scope):
             return page(HTTPStatus.FORBIDDEN, BEYOND_LIMITS)
-        environ = {**environ, LIMITS: limits}
-        root = f"/{path.version}/{scope.account}/{scope.container}"
-        segments = _Segments(self._app, environ, root, scope.name, self._page_rows)
+        stored = joined_authors(headers.get(reference_authors.OF_LINKS), headers.get(DYNAMIC_AUTHORS))
+        authors = ReferenceAuthors(environ, stored)
+        environ = {**environ, LIMITS: limits, **authors.passed_on()}
+        segments = _Segments(self._app, environ, path.version, scope, authors, self._page_rows)
         try:
             first, has_more = segments.next_page()
         except _NoListing as error:
             refused = error.answer
             return Response(refused.status, refused.headers, refused.body)
+        except _Withdrawn as error:
+            return error.response
         except SegmentFailed as error:
             return failure_response(error)
         if has_more:

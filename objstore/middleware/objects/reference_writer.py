@@ -11,7 +11,8 @@ readers.
 Clients such as `swift` delete the segments of a large object with requests of their own, which no limit confines. The
 writer of a manifest must therefore be allowed to overwrite or delete its segments.
 
-An owner of the target's account gets no limits, unless identity or session policies confine that owner.
+An owner of the target's account gets no limits, unless identity or session policies confine that owner. Every
+writer of a symlink or a dynamic manifest is stored as its author (reference_authors.py).
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from urllib.parse import quote
 
+from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.check import caller_has_policies, denial, is_owner, side_effect_denial
 from objstore.authz.operation import KeyCoverage
 from objstore.authz.request_parser import VERSION_PARAMETER, operation_of, requested_version
@@ -29,7 +31,9 @@ from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.prefixes import shared_prefix
 from objstore.core.reference_limits import (
+    AUTHORS,
     DELETES,
+    DYNAMIC_AUTHORS,
     DYNAMIC_READS,
     EVERYTHING,
     LIMITED_WRITER,
@@ -49,6 +53,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.objects.dlo import requested_prefix
+from objstore.middleware.objects.reference_authors import author_record
 from objstore.middleware.objects.segments.source import account_of
 from objstore.middleware.objects.slo.headers import is_manifest
 from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
@@ -61,6 +66,7 @@ from objstore.runtime.concurrency.time_slice import TimeSlice
 SOURCE = "SLO"
 LIMITS_BYTES_MAX = 4096
 """Limits are a header value, and servers accept 8 KiB."""
+_HEADER_BYTES_MAX = 2 * LIMITS_BYTES_MAX - 512
 _REFERENCES_MAX = 1000
 """The number of nested manifests, and of symlinks among dynamic segments, that the search reads."""
 _FOLDERS_MAX = 8
@@ -120,8 +126,10 @@ class ReferenceWriter:
             self._check_restored(version)
         if link is not None:
             self._check_link(*link)
+            self._store_author(AUTHORS, link[0])
         if prefix is not None:
             self._check_dynamic(prefix)
+            self._store_author(DYNAMIC_AUTHORS, prefix)
 
     def check_segments(self, names: Sequence[str]) -> None:
         """Checks a static manifest, after head() has succeeded for each /container/object. Raises ReferenceRefused."""
@@ -262,9 +270,21 @@ class ReferenceWriter:
     def _store(self, header: str, limit: str) -> None:
         """Adds a limit to the request. A copy of a reference also keeps the limits of its source."""
         limits = combined(self._environ.get(environ_key(header)), limit)
-        if len(limits) > 2 * LIMITS_BYTES_MAX - 512:
+        if len(limits) > _HEADER_BYTES_MAX:
             raise ReferenceRefused(_too_many_places())
         self._environ[environ_key(header)] = limits
+
+    def _store_author(self, header: str, target: Scope) -> None:
+        key = environ_key(header)
+        try:
+            authors = author_record(self._environ, target, self._environ.get(key, ""))
+        except UserDirectoryUnavailable:
+            raise ReferenceRefused(_unavailable()) from None
+        if len(authors) > _HEADER_BYTES_MAX:
+            why = "The groups, claims and headers of this request are too long to be stored with a reference."
+            raise ReferenceRefused(page(HTTPStatus.BAD_REQUEST, why))
+        if authors:
+            self._environ[key] = authors
 
     # The writer's permissions
 

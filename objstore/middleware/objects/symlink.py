@@ -4,7 +4,8 @@ A symlink is an empty object with its target in system metadata. GET and HEAD fo
 the target, with the client's permissions on the target. The status of the link's own response is ignored, because a
 condition or range may have been evaluated against its empty body.
 
-The target must also be within the limits of each link on the way (core/reference_limits.py).
+The target must also be within the limits of each link on the way (core/reference_limits.py). The authors of
+these links must still be allowed to read the target of a dynamic one (reference_authors.py).
 
 A static link also records the target's ETag, and returns 409 once the target has a different one.
 
@@ -27,6 +28,7 @@ from objstore.core.http.headers import environ_key, header_in
 from objstore.core.imported_ids import IMPORTED_ID
 from objstore.core.names import ClientPath, quoted, text_of, wsgi_of
 from objstore.core.reference_limits import (
+    AUTHORS,
     BEYOND_LIMITS,
     DELETES,
     LIMITS,
@@ -47,6 +49,8 @@ from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, bad_request, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.middleware.objects import reference_authors
+from objstore.middleware.objects.reference_authors import ReferenceAuthors, joined_authors
 from objstore.object_access.links import (
     SHOWN_HEADERS,
     SYS_ACCOUNT,
@@ -146,7 +150,7 @@ class Symlink:
         self, environ: Environ, path: ClientPath, response: SubResponse
     ) -> tuple[SubResponse, list[tuple[str, str]]]:
         """Follows a chain of links. Returns (final response, headers that identify its object). Raises _Refused."""
-        counted, location, limits = 0, "", ""
+        counted, location, limits, authors = 0, "", "", ""
         version_headers: list[tuple[str, str]] = []
         hop, is_of_other_key = environ, False
         for _ in range(_HOPS_MAX):
@@ -160,7 +164,7 @@ class Symlink:
                     location = with_id("/{}/{}/{}/{}".format(*path), entry)
                 if is_of_other_key:  # The response has the id of the link.
                     response.header_list = [pair for pair in response.header_list if pair[0].lower() != IMPORTED_ID]
-                limited = [(OF_LINKS, limits)] if limits else []
+                limited = [pair for pair in ((OF_LINKS, limits), (reference_authors.OF_LINKS, authors)) if pair[1]]
                 return response, [("Content-Location", location), *version_headers, *limited] if location else []
             response.discard()
             counted += not link.extends_loop
@@ -169,7 +173,10 @@ class Symlink:
             if not link.is_own_version(path):
                 is_of_other_key = True
                 limits = combined(limits, response.headers.get(READS))
-                _check_limits(environ, limits, Scope(link.account, link.container, link.obj))
+                authors = joined_authors(authors, response.headers.get(AUTHORS))
+                _check_limits(environ, limits, target := Scope(link.account, link.container, link.obj))
+                if not link.etag and (refused := ReferenceAuthors(environ, authors).refusal(target)):
+                    raise _Refused(_text(*refused))
             next_path = link.path(path.version)
             version_id = link.version_id(path)
             if version_id:

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from urllib.parse import quote, urlencode
 
+from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads, setting
 from objstore.core.errors import ClientDisconnected
@@ -33,7 +34,7 @@ from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import IteratorInput, call_with_errors, child_environ
 from objstore.middleware.signed.form_parser import FileTooLarge, Form, FormFile, signed_message
-from objstore.middleware.signed.scope import signature_denial, signed_scope
+from objstore.middleware.signed.scope import signature_denial, signed_scope, unknown_holder
 from objstore.middleware.signed.tempurl import word_list
 
 SOURCE = "FP"
@@ -95,6 +96,8 @@ class Formpost:
             response = _form_response(refused.redirect, refused.status, str(refused))
         except FormError as error:
             response = _form_response("", HTTPStatus.BAD_REQUEST, str(error))
+        except UserDirectoryUnavailable:
+            response = unknown_holder()
         return response(environ, start_response)
 
     def _upload(self, environ: Environ, path: ClientPath) -> Response:

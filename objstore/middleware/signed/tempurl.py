@@ -25,6 +25,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
+from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, SettingType, reads, setting
 from objstore.core.account_names import DEFAULT_PREFIX
@@ -37,7 +38,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
-from objstore.middleware.signed.scope import SignatureScope, signature_denial, signed_scope
+from objstore.middleware.signed.scope import SignatureScope, signature_denial, signed_scope, unknown_holder
 from objstore.middleware.signed.tempurl_signature import (
     TempUrlParameters,
     disposition,
@@ -150,11 +151,14 @@ class Tempurl:
         if not has_temp_url_parameters(request.query):
             return self._app(environ, start_response)
         link = TempUrlParameters.parse(request.query)
-        if request.method == "OPTIONS":  # A preflight needs no signature, but it needs the account's full name.
-            if link is not None:
-                self._resolve(environ, link, environ.get("HTTP_ACCESS_CONTROL_REQUEST_METHOD", ""))
+        is_preflight = request.method == "OPTIONS"  # It needs no signature, but it needs the account's full name.
+        method = environ.get("HTTP_ACCESS_CONTROL_REQUEST_METHOD", "") if is_preflight else request.method
+        try:
+            scope = self._resolve(environ, link, method) if link is not None else None
+        except UserDirectoryUnavailable:
+            return unknown_holder()(environ, start_response)
+        if is_preflight:
             return self._app(environ, start_response)
-        scope = self._resolve(environ, link, request.method) if link is not None else None
         if link is None or scope is None:
             return _invalid(environ, start_response)
         refused = _forbidden(request)

@@ -43,6 +43,7 @@ DELETE_AT = "x-delete-at"
 _POSTED = {
     "manifest": "x-object-manifest",
     "manifest-reads": reference_limits.DYNAMIC_READS,
+    "manifest-authors": reference_limits.DYNAMIC_AUTHORS,
     "delete-at": DELETE_AT,
     "robots": "x-robots-tag",
 }
@@ -53,11 +54,14 @@ _WRITTEN = {
     "symlink-bytes": TARGET_BYTES,
     "symlink-reads": reference_limits.READS,
     "symlink-deletes": reference_limits.DELETES,
+    "symlink-authors": reference_limits.AUTHORS,
 }
 NATIVE = _POSTED | _WRITTEN
 """The header for each entry of ObjectVersion.native. A POST can change those of _POSTED."""
 _BY_STORE, _NOT_CHOSEN = "checksum-by-store", "; by=store"
 NATIVE_NAMES = frozenset({*NATIVE, _BY_STORE})
+OF_SITES = frozenset({"manifest-authors", "symlink-authors"})
+"""The entries that name users, and so mean something only to a second site."""
 REDIRECT, _STORED_REDIRECT = "x-amz-website-redirect-location", "x-object-sysmeta-objstore-website-redirect"
 _META = "x-object-meta-"
 _TAGS_PIECE = 4096

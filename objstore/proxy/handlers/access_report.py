@@ -21,6 +21,7 @@ from objstore.authz.check import denial, is_owner
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL
 from objstore.authz.iam.service import principal_of
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
+from objstore.authz.namesakes import generation_groups
 from objstore.authz.reasons import (
     IDENTITY_POLICY,
     NO_LOGIN,
@@ -112,7 +113,8 @@ class AccessReports:
         if not (account and colon and name) or "," in user or user.startswith("."):
             raise BadRequest(f"user={user}: expected ACCOUNT:USER")
         known = self.users.named(user)
-        return known or (lambda environ: environ.update({keys.REMOTE_USER: f"{account},{user}"}))
+        groups = ",".join([account, user, *generation_groups(user, self.users.generation(user))])
+        return known or (lambda environ: environ.update({keys.REMOTE_USER: groups}))
 
 
 def _refusal(request: Request) -> Response | None:

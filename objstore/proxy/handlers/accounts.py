@@ -18,6 +18,8 @@ from objstore.http.wsgi.response import HTML, JSON, Response, page
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.database_timestamps import choose_timestamp
 from objstore.proxy.handlers import locked_deletions
+from objstore.proxy.handlers.grantees import bind_grantees, show_grantees
+from objstore.proxy.handlers.link_keys import note_key_authors, show_personal_keys
 from objstore.proxy.headers import hide_owner_headers, kept_headers, trace_headers
 from objstore.proxy.identities.store import MARK
 from objstore.proxy.info_cache import InfoCache
@@ -59,15 +61,18 @@ class AccountHandlers:
         response.headers.pop("x-put-timestamp", None)
         if not is_owner(request):
             hide_owner_headers(response.headers)
+        else:
+            show_grantees(request.environ, response.headers)
+            show_personal_keys(request.environ, "account", response.headers)
         return response
 
     def put(self, request: Request, path: ClientPath) -> Response:
         if not self._services.settings.allow_account_management:
             return page(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": METHODS})
-        return self._write(request, path)
+        return _with_users(request.environ) or self._write(request, path)
 
     def post(self, request: Request, path: ClientPath) -> Response:
-        response = self._write(request, path)
+        response = _with_users(request.environ) or self._write(request, path)
         if response.status != HTTPStatus.NOT_FOUND or not self._autocreates or account_info.STATUS in response.headers:
             return response
         if not self.create(request.environ, _account(path)):
@@ -142,6 +147,11 @@ class AccountHandlers:
             # As in Swift's recorded response (acct-put-reseller), this is the only error without a body.
             response.body = b""
         return response
+
+
+def _with_users(environ: Environ) -> Response | None:
+    """Records which users a change of the ACL or of a key means. Returns a response if that fails."""
+    return bind_grantees(environ) or note_key_authors(environ, "account")
 
 
 def _erase_identities(environ: Environ, account: str) -> Response | None:

@@ -29,6 +29,7 @@ from objstore.authz.evaluation import is_signed_with_account_key, names_of
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
 from objstore.authz.key_tokens import is_limited
+from objstore.authz.namesakes import granted_names
 from objstore.authz.s3_acl import owner_of
 from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo
@@ -196,7 +197,7 @@ def _is_named_in_policy(environ: Environ, bucket: Bucket, info: ContainerInfo) -
     access = bucket_access(info.sysmeta, bucket[0])
     if access is None or access.policy is None:
         return False
-    names = names_of(environ, owner_of(bucket[1]))
+    names = granted_names(names_of(environ, owner_of(bucket[1])), environ.get(keys.REMOTE_USER) or "")
     return any(each.allows and not each.principals.isdisjoint(names) for each in access.policy.statements)
 
 

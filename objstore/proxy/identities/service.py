@@ -18,13 +18,21 @@ from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.directory import IamDirectory
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
 from objstore.authz.iam.sealed_ids import SealedIds
-from objstore.authz.iam.service import KEYSTONE_ID, AccessKeyTaken, DirectoryChangeRefused, IdentitiesUnavailable
+from objstore.authz.iam.service import (
+    KEYSTONE_ID,
+    AccessKeyTaken,
+    DirectoryChangeRefused,
+    IdentitiesUnavailable,
+    policy_generation,
+)
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
-from objstore.authz.key_tokens import LIMITED
+from objstore.authz.key_tokens import groups_of
+from objstore.authz.link_keys import LinkHolders
 from objstore.config.site import SiteFile
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, InfoService, WSGIApp
+from objstore.http.wsgi.hooks import Authorize
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.proxy.identities.cache import CachedDirectory, DirectoryCache
 from objstore.proxy.identities.key_index import ChosenKeyIndex
@@ -91,6 +99,15 @@ class StoredIdentities:
         environ: Environ = {}
         identify(environ)
         return next((each for each in environ.get(REMOTE_USER, "").split(",") if ":" in each), user)
+
+    def generation(self, user: str) -> int:
+        return self.external_users.generation(user)
+
+    def link_holders(self) -> list[LinkHolders]:
+        return self.external_users.link_holders
+
+    def authorizer(self) -> Authorize | None:
+        return self.external_users.authorize
 
     def has_account(self, owner: str) -> bool:
         return self.external_users.has_account(owner)
@@ -234,7 +251,9 @@ class StoredIdentities:
             for change_id in attempts.keys() & directory.changes:
                 return attempts[change_id]
             change_id, chosen = secrets.token_hex(8), directory.chosen_ids()
+            directory, unbound = directory.without_outdated(partial(policy_generation, self)), directory.unbound_names()
             attempts[change_id] = apply(directory)
+            directory.retired = sorted({*directory.retired, *(unbound - directory.unbound_names())})
             if new_ids := directory.chosen_ids() - chosen - claimed:
                 self._claim(owner, new_ids, give_up_s)
                 claimed |= new_ids
@@ -290,9 +309,7 @@ def _identify(principal: IamPrincipal, environ: Environ) -> None:
     """Makes a request that of an IAM user or a role, whatever other credentials it carries."""
     for key in _OTHER_CREDENTIALS:
         environ.pop(key, None)
-    owner, name = principal.names[:2]
     environ[PRINCIPAL] = principal
     if principal.stands_for:
         notes_of(environ).counts_as = principal.stands_for
-    # With an empty reseller prefix, the group that has the account's name would own the account.
-    environ[REMOTE_USER] = f"{name},{LIMITED}" if owner == principal.account else f"{owner},{name},{LIMITED}"
+    environ[REMOTE_USER] = groups_of(principal)

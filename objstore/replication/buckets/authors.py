@@ -1,7 +1,7 @@
 """The author of a replication rule, as it is stored with the rule (doc/formats/bucket-replication.md).
 
 The record says who stored the rule, and from where. The daemon turns it back into a request of that user, so that the
-user's present rights decide about each version.
+user's present rights decide about each version. Symlinks and dynamic manifests store the same record.
 """
 
 from __future__ import annotations
@@ -17,6 +17,8 @@ from objstore.authz.iam.directory import IamDirectory
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal, user_in
 from objstore.authz.iam.service import IDENTITIES
 from objstore.authz.identity import IDENTITY, Identity
+from objstore.authz.key_tokens import groups_of
+from objstore.authz.namesakes import generation_in, generation_name
 from objstore.authz.operation import S3Request
 from objstore.authz.reasons import CONTAINER_LIST, NO_RULE
 from objstore.core.info import ContainerInfo
@@ -54,6 +56,7 @@ class RuleAuthor:
     connection, signature: What conditions can ask about the request.
     granted_by, is_owner: The reason for which the auth filter itself allowed reading the bucket, or None, and whether
         it did so to an owner. They stand in for a filter that the daemon cannot ask, such as Keystone's.
+    lent: The groups that a service token has added, which a lookup by name would lose.
     """
 
     groups: str = ""
@@ -68,6 +71,7 @@ class RuleAuthor:
     signature: Sequence[Any] | None = None
     granted_by: Sequence[Any] | None = None
     is_owner: bool = False
+    lent: Sequence[str] = ()
 
     @classmethod
     def of_request(cls, caller: Environ, account: str, bucket: str, info: ContainerInfo) -> RuleAuthor:
@@ -80,12 +84,16 @@ class RuleAuthor:
         session: CredentialSession | None = caller.get(keys.SESSION)
         identity: Identity | None = caller.get(IDENTITY)
         s3: S3Request | None = caller.get(keys.S3_REQUEST)
-        groups, identities = caller.get(keys.REMOTE_USER) or "", caller[IDENTITIES]
-        # A lookup by name would lose the groups that a service token has added.
-        has_plain_user = principal is None and identity is None and "HTTP_X_SERVICE_TOKEN" not in caller
+        groups = caller.get(keys.REMOTE_USER) or ""
+        filters: _ListsUsers = caller[IDENTITIES]
+        is_plain = principal is None and identity is None and bool(groups)
+        identify = filters.external_users.named(user_in(groups)) if is_plain else None
+        own: Environ = {keys.REMOTE_USER: groups}
+        if identify is not None and "HTTP_X_SERVICE_TOKEN" in caller:
+            identify(own)
         return cls(
             groups,
-            has_plain_user and bool(groups) and identities.is_external(user_in(groups)),
+            identify is not None,
             principal.names[-1] if principal else "",
             principal.key_id if principal else "",
             principal is not None and principal.key_policy is not None,
@@ -96,6 +104,7 @@ class RuleAuthor:
             s3 and (s3.signature, s3.is_url, s3.headers.get(_CONTENT_SHA256, "")[:_TEXT_MAX]),
             (kind, sorted(entries)) if is_granted else None,
             is_granted and bool(probe.get(keys.OWNER)),
+            sorted(set(groups.split(",")) - set(own[keys.REMOTE_USER].split(","))),
         )
 
     @property
@@ -105,7 +114,11 @@ class RuleAuthor:
     def is_same_user(self, other: RuleAuthor) -> bool:
         """Returns whether the same policies confine both."""
         own, others = (
-            (each.iam_id or each.name, each.key_has_policy and each.key_id, each.session and each.session[1] or None)
+            (
+                each.iam_id or generation_name(each.name, each._generation_in(each.groups)),
+                each.key_has_policy and each.key_id,
+                each.session and each.session[1] or None,
+            )
             for each in (self, other)
         )
         return json.dumps(own, sort_keys=True) == json.dumps(others, sort_keys=True)
@@ -138,13 +151,20 @@ class RuleAuthor:
             if (identify := filters.external_users.named(self.name)) is None:
                 return None
             identify(caller)
+            if self._generation_in(caller[keys.REMOTE_USER]) != self._generation_in(self.groups):
+                return None
+            caller[keys.REMOTE_USER] = ",".join([caller[keys.REMOTE_USER], *self.lent])
         elif self.iam_id:
             # The cached directory may be older than the author.
             read = partial(services[IDENTITIES].directory, self.iam_id.partition(":")[0])
             if (principal := self._principal(read()) or self._principal(read(fresh=True))) is None:
                 return None
-            caller |= {PRINCIPAL: principal, keys.AUTHORIZE: auth.get(keys.AUTHORIZE, self._authorize_as_recorded)}
+            caller |= {PRINCIPAL: principal, keys.REMOTE_USER: groups_of(principal)}
+            caller[keys.AUTHORIZE] = auth.get(keys.AUTHORIZE, self._authorize_as_recorded)
         return caller
+
+    def _generation_in(self, groups: str) -> int:
+        return generation_in(groups.split(","), self.name)
 
     def _principal(self, directory: IamDirectory | None) -> IamPrincipal | None:
         """A rule outlasts the rotation of a key, unless the key's own policy has confined the author."""

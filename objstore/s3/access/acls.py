@@ -12,7 +12,7 @@ from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, 
 from objstore.core.info import ContainerInfo
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
-from objstore.s3.access.requested import check_grantees, of_document, of_headers, render_acl
+from objstore.s3.access.requested import bound_grants, check_grantees, of_document, of_headers, render_acl, shown_grants
 from objstore.s3.access.settings import (
     access_of,
     authorized_info,
@@ -29,7 +29,7 @@ from objstore.s3.sharing import require_name
 
 
 def get_of_bucket(call: S3Call) -> Response:
-    return _response(bucket_grants(call, authorized_info(call)))
+    return _response(shown_grants(call, bucket_grants(call, authorized_info(call))))
 
 
 def put_of_bucket(call: S3Call) -> Response:
@@ -46,7 +46,7 @@ def put_of_bucket(call: S3Call) -> Response:
 
 
 def get_of_object(call: S3Call) -> Response:
-    return _response(_object_grants(call, head_object(call)))
+    return _response(shown_grants(call, _object_grants(call, head_object(call))))
 
 
 def put_of_object(call: S3Call) -> Response:
@@ -77,8 +77,8 @@ def _object_grants(call: S3Call, headers: dict[str, str]) -> Grants:
 
 
 def _requested_grants(call: S3Call, current: Grants, access: BucketAccess, canned: frozenset[str]) -> Grants:
-    """Returns the ACL that a PutBucketAcl or PutObjectAcl request specifies. Raises S3Error."""
-    body, owner = call.body(), current.owner
+    """Returns the ACL that a PutBucketAcl or PutObjectAcl request specifies, in its stored form. Raises S3Error."""
+    body, owner, current = call.body(), current.owner, shown_grants(call, current)
     if access.ownership == ENFORCED:
         raise S3Error("AccessControlListNotSupported")
     grants = of_headers(call, owner, call.owner, canned, current)
@@ -98,7 +98,7 @@ def _requested_grants(call: S3Call, current: Grants, access: BucketAccess, canne
     else:
         check_attributes(call, VersionEffect.CHANGE, VersionState(grants=grants))
     require_name(call, grants.grantees - {owner})
-    return grants
+    return bound_grants(call, grants)
 
 
 def _response(grants: Grants) -> Response:

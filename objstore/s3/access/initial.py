@@ -22,7 +22,7 @@ from objstore.authz.operation import GrantedBy, Permission, S3Request
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, OWNER_FULL_CONTROL, Grants
 from objstore.core.http.headers import environ_key
 from objstore.http.wsgi.environ import MINIO_GRANTS, S3_REQUEST
-from objstore.s3.access.requested import has_headers, of_headers, only_canned_name
+from objstore.s3.access.requested import bound_grants, has_headers, of_headers, only_canned_name
 from objstore.s3.access.settings import access_of, stored_acl
 from objstore.s3.admission import check_attributes
 from objstore.s3.call import S3Call
@@ -60,7 +60,7 @@ def new_bucket_headers(call: S3Call, sysmeta: Mapping[str, str]) -> dict[str, st
             raise S3Error("InvalidBucketAclWithObjectOwnership")
         if grants.is_public and call.settings.aws_bucket_defaults:
             raise S3Error("AccessDenied", "Public ACLs are blocked in new buckets.")
-        acl, headers = stored_acl(grants)
+        acl, headers = stored_acl(bound_grants(call, grants))
         values |= acl
     return {**{f"x-container-sysmeta-{name}": value for name, value in values.items()}, **headers}
 
@@ -104,7 +104,7 @@ def new_object_headers(call: S3Call) -> dict[str, str]:
     if is_default and (not has_acl or call.environ.get("HTTP_X_AMZ_ACL") in (None, OWNER_FULL_CONTROL)):
         return {}
     check_attributes(call, VersionEffect.CREATE, VersionState(grants=grants))
-    return {} if is_default else {environ_key(OBJECT_ACL): grants.dump()}
+    return {} if is_default else {environ_key(OBJECT_ACL): bound_grants(call, grants).dump()}
 
 
 def _owner_of_new(call: S3Call, access: BucketAccess, *, has_acl: bool) -> str:

@@ -6,6 +6,8 @@ import re
 from collections.abc import Collection, Iterator
 from xml.etree.ElementTree import Element
 
+from objstore.authz.access_keys import UserDirectoryUnavailable
+from objstore.authz.iam.grantees import to_shown, to_stored, translated_grants
 from objstore.authz.policy.actions import FULL_CONTROL, READ, READ_ACP, WRITE, WRITE_ACP
 from objstore.authz.s3_acl import GRANTS_MAX, GROUP_URIS, GROUPS, PERMISSIONS, Grant, Grants
 from objstore.core.http.headers import environ_key
@@ -74,6 +76,19 @@ def check_grantees(call: S3Call, wanted: Grants, current: Grants | None) -> None
         if not (key.has_account(name) or _has_storage(call, prefix + name)):
             fields = {"ArgumentName": "CanonicalUser/ID", "ArgumentValue": grantee[:128]}
             raise S3Error("InvalidArgument", f"Invalid id: there is no account {name[:128]!r}.", fields)
+
+
+def bound_grants(call: S3Call, grants: Grants) -> Grants:
+    """Returns a requested ACL in its stored form, which names the present users. Raises S3Error."""
+    try:
+        return _checked(translated_grants(grants, to_stored(call.environ)))
+    except UserDirectoryUnavailable:
+        raise S3Error("ServiceUnavailable", "The grantees could not be looked up. Try again.") from None
+
+
+def shown_grants(call: S3Call, grants: Grants) -> Grants:
+    """Reverses bound_grants(), and leaves out the users who have been removed."""
+    return translated_grants(grants, to_shown(call.environ))
 
 
 def _has_storage(call: S3Call, account: str) -> bool:

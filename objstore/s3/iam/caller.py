@@ -11,10 +11,11 @@ from objstore.authz.evaluation import session_policy_of
 from objstore.authz.iam.directory import IamIdentity
 from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.iam.service import principal_of
+from objstore.authz.namesakes import granted_names
 from objstore.authz.policy.document import PolicyRequest
 from objstore.authz.reasons import ACCOUNT_OWNER, IDENTITY_POLICY, NO_RULE, describe_reason
 from objstore.authz.s3_acl import arn_of
-from objstore.http.wsgi.environ import SESSION, Environ
+from objstore.http.wsgi.environ import REMOTE_USER, SESSION, Environ
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.s3.auth.authentication import check_rate_limits
 from objstore.s3.iam.query import QueryRefused
@@ -71,7 +72,8 @@ class IamCaller:
         """Returns an action as policies see it. owner: The account of the resource, if it is not the caller's."""
         names = (self.owner, self.user) if self.principal is None else self.principal.names
         common = ConditionValues(self.environ, names, owner or self.owner, {}, dict, self.principal)
-        return PolicyRequest(frozenset(names), action, resource, lambda key: values.get(key) or common(action, key))
+        granted = granted_names(names, self.environ.get(REMOTE_USER) or "")
+        return PolicyRequest(granted, action, resource, lambda key: values.get(key) or common(action, key))
 
     def verdict(self, request: PolicyRequest) -> bool | None:
         """Like identity_verdict(), but False with a session policy, which can allow only actions of S3."""

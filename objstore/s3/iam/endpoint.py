@@ -16,7 +16,13 @@ from objstore.authz.evaluation import names_of
 from objstore.authz.iam.directory import IamDirectory
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
 from objstore.authz.iam.sealed_ids import OWNER_BYTES_MAX
-from objstore.authz.iam.service import IDENTITIES, DirectoryChangeRefused, IdentityService, principal_of
+from objstore.authz.iam.service import (
+    IDENTITIES,
+    DirectoryChangeRefused,
+    IdentityService,
+    policy_generation,
+    principal_of,
+)
 from objstore.authz.reasons import ACCOUNT_ADMIN, NO_RULE, describe_reason
 from objstore.authz.s3_acl import owner_of
 from objstore.http.status import HTTPStatus
@@ -144,8 +150,9 @@ class IamEndpoint:
 
         if name.startswith(("Get", "List")):
             found = identities.directory(caller.owner, fresh=True)
-            is_own = found is not None and found.account == caller.account
-            return name, apply(found if found is not None and is_own else IamDirectory(caller.account, caller.owner))
+            if found is None or found.account != caller.account:
+                found = IamDirectory(caller.account, caller.owner)
+            return name, apply(found.without_outdated(partial(policy_generation, identities)))
         try:
             return name, identities.change(caller.account, caller.owner, apply)
         except DirectoryChangeRefused as error:

@@ -81,7 +81,7 @@ def _add_user(call: AdminCall) -> Response:
         iam_name = directory.iam_name(name)
         if user is None or (holder is None and user.name != iam_name):  # That entry is the built-in user's.
             check_new(USER, directory.users, iam_name)
-            user = IamIdentity(name=iam_name, id=new_id(USER_ID_PREFIX), created_s=call.now_s)
+            user = IamIdentity(name=iam_name, id=new_id(USER_ID_PREFIX), created_s=call.now_s, is_bound=True)
             user.make_standalone()
         check_may_issue(call, directory, user)
         user.keys[name] = IamAccessKey(secret, user.keys[name].created_s if name in user.keys else call.now_s)

@@ -139,12 +139,15 @@ def test_an_external_user_is_matched_by_name_with_and_without_an_entry(site, iam
 
 
 @pytest.mark.long
-def test_a_policy_of_an_earlier_release_matches_by_name(site, iam, own_bucket):
+def test_a_policy_of_an_earlier_release_matches_only_its_users_by_name(site, iam, own_bucket):
     (other, _), name = iam.user(), new_name()
     put(site, own_bucket, "Allow", f"{IN_MAIN}user/{other}")  # Its bindings remain.
     pieces = split_long_value(f"x-container-sysmeta-{POLICY}", document(own_bucket, "Allow", f"{IN_MAIN}user/{name}"))
     assert site.system.request("POST", f"/v1/AUTH_main/{own_bucket}", pieces).status == 204
-    assert reads(site, own_bucket, iam.user(name=name)[1]) == [True]
+    signer = iam.user(name=name)[1]
+    assert reads(site, own_bucket, signer) == [False] and shown(site, own_bucket).startswith("AIDA")
+    site.identities.change("AUTH_main", "main", lambda directory: setattr(directory.users[name], "is_bound", False))
+    assert reads(site, own_bucket, signer) == [True] and shown(site, own_bucket) == f"{IN_MAIN}user/{name}"
 
 
 def test_a_user_of_an_earlier_release_gets_one_lasting_id():

@@ -121,11 +121,11 @@ def test_a_refused_static_symlink_names_the_missing_permission(store):
 
 @pytest.mark.long
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_reference_outlasts_the_permissions_of_its_writer(store, kind):
+def test_only_a_dynamic_symlink_loses_its_present_target_with_the_permissions_of_its_writer(store, kind):
     writer = store.writer_of_shared()
     assert store.refer(writer, kind, store.ref, f"{store.folder}key") in (201, 202)
     store.iam("DeleteUserPolicy", UserName=writer, PolicyName="own")
-    assert store.read() == b"shared"
+    assert store.read() == (403 if kind == "symlink" else b"shared")
 
 
 def test_a_copy_cannot_store_a_reference_that_its_writer_could_not(store):

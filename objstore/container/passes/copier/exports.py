@@ -18,6 +18,7 @@ from objstore.core.object_tags import TAGS_HEADER
 from objstore.core.uploads import is_upload_path
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
+from objstore.object_layer.replicas.headers import OF_SITES
 from objstore.replication.buckets.authors import stored_author
 
 
@@ -58,7 +59,8 @@ class ExportCheck:
             permitted = [rule for rule in concerned if not objections[rule.author]]
             if not permitted or (wanted := wanted_by(ReplicationRules(permitted))) is None:
                 return ChangeResult(Outcome.REFUSED, objections[refused[0].author])
-        return replace(wanted, acl=portable_acl(wanted.acl))
+        native = {name: value for name, value in wanted.native.items() if name not in OF_SITES}
+        return replace(wanted, acl=portable_acl(wanted.acl), native=native)
 
     def _objection(self, stored: str, version: ObjectVersion) -> str:
         """Returns why an author may not export a version, or "". A rule of release 0.4 has no author."""

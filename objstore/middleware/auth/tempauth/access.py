@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from objstore.authz import key_tokens, swift_acl
 from objstore.authz.bucket_grants import READ, WRITE, allowing_grant
 from objstore.authz.check import container_acl
+from objstore.authz.namesakes import granted_groups
 from objstore.authz.reasons import (
     ACCOUNT_ADMIN,
     ACCOUNT_OWNER,
@@ -59,7 +60,7 @@ class TempauthAccess:
         user = environ.get(REMOTE_USER)
         if not user:
             return None
-        groups = frozenset(user.split(","))
+        groups = granted_groups(user)
         reason = self._reason_from_groups(request, path, prefix, groups)
         if reason is None and (entries := groups & container_acl(environ).groups):
             return CONTAINER_LIST, entries

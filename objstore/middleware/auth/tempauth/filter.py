@@ -17,7 +17,7 @@ from __future__ import annotations
 import hmac
 import logging
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cache, lru_cache
 from typing import Any
@@ -27,6 +27,8 @@ from objstore.authz import key_tokens, swift_acl
 from objstore.authz.access_keys import AccessKey, AccessKeys, Identify, UserDirectoryUnavailable
 from objstore.authz.iam.principal import EXTERNAL_USER, ExternalUser
 from objstore.authz.iam.service import IDENTITIES, IdentityService
+from objstore.authz.link_keys import personal_key
+from objstore.authz.namesakes import generation_name, granted_groups, split_generation
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, with_location
@@ -52,13 +54,14 @@ from objstore.http.wsgi.environ import (
     WSGIApp,
     client_path_of,
 )
-from objstore.http.wsgi.hooks import CorsService
+from objstore.http.wsgi.hooks import Authorize, CorsService
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.middleware.auth.denial import claim, error_page, refusal, revoke_override, unauthorized
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, RESELLER_READER, TempauthAccess
 from objstore.middleware.auth.tempauth.access_keys import KeyPair, KeyPairs, cluster_key, session_key
+from objstore.middleware.auth.tempauth.removal_marks import RemovalMarks
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.auth.tempauth.throttle import LoginThrottle
 from objstore.middleware.auth.tempauth.tokens import (
@@ -124,6 +127,8 @@ class Tempauth:
         self._auth_prefix = "/" + settings.auth_prefix.strip("/") + "/" if settings.auth_prefix.strip("/") else "/"
         self._token_cache: dict[str, TokenClaims] = {}
         self._access_key_cache: dict[str, tuple[tuple[_Member, str, bool], AccessKey]] = {}
+        self._members: dict[str, _Member] = {}
+        self._marks = None if source is None else RemovalMarks(source.path)
         self._configure(settings)
         self._live = LiveSection(source, self._reconfigure, now=now, logger=self._logger)
 
@@ -136,11 +141,30 @@ class Tempauth:
         self._prefixes = prefixes
         self._by_length = sorted(prefixes, key=len, reverse=True)
         self._access = TempauthAccess({prefix: settings.required_group(prefix) for prefix in prefixes})
-        users = settings.users()
+        self._generations = settings.generations()
+        users = self._after_removals(settings.users())
         self._members = {identity: _Member(user, user.granted(prefixes)) for identity, user in users.items()}
+        self._holders_by_group: dict[str, list[str]] = {}
+        for identity, member in self._members.items():
+            for group in granted_groups(member.groups):
+                self._holders_by_group.setdefault(group, []).append(generation_name(identity, member.user.generation))
         self._pairs = KeyPairs(settings.access_keys(), users.values(), self._default_key, self._site)
         self._token_cache.clear()
         self._access_key_cache.clear()
+
+    def _after_removals(self, users: dict[str, User]) -> dict[str, User]:
+        """Marks the users whom an edit of the file has removed, and gives their namesakes the next generation."""
+        if self._marks is None:
+            return users
+        try:
+            for identity, member in self._members.items():
+                if identity not in users and self._generations.get(identity, 0) == member.user.generation:
+                    self._marks.add(member.user)
+            successors = self._marks.successors(users.values())
+        except OSError as error:
+            self._logger.warning("cannot record the removal of users: %s", error)
+            return users
+        return users | {user.identity: user.of_generation(user.generation + 1) for user in successors}
 
     def _reconfigure(self, pairs: Mapping[str, str]) -> None:
         """Applies new options of the section, either completely or not at all. Raises ConfigError."""
@@ -204,6 +228,10 @@ class Tempauth:
         """The users of this filter, for filters that verify signatures (authz/access_keys.py)."""
         return self
 
+    @property
+    def authorize(self) -> Authorize:
+        return self._access.authorize
+
     def find(self, key_id: str) -> AccessKey | None:
         """Returns the valid access key with this id, or None. Raises UserDirectoryUnavailable."""
         found = self.find_loaded(key_id)
@@ -242,7 +270,7 @@ class Tempauth:
             user.account,
             user.identity,
             lambda environ: self._identify(environ, member.groups),
-            lambda: session_key(self._default_key(), key_id, secret),
+            lambda: session_key(self._default_key(), generation_name(key_id, user.generation), secret),
             has_account=self.has_account,
             is_administrator=(user.is_admin or RESELLER_ADMIN in user.groups) and is_permanent,
         )
@@ -257,6 +285,12 @@ class Tempauth:
         self._live.refresh()
         member = self._member(user)
         return None if member is None else lambda environ: self._identify(environ, member.groups)
+
+    def generation(self, user: str) -> int:
+        """Returns the generation of the user with this account:user name, or else that of the next one."""
+        self._live.refresh(at_once=True)
+        member = self._members.get(user)
+        return self._generations.get(user, 0) if member is None else member.user.generation
 
     def _is_ours(self, token: str) -> bool:
         return token.startswith(self._prefixes)
@@ -366,6 +400,29 @@ class Tempauth:
             for old in list(self._token_cache)[: _CACHED_TOKENS // 4]:
                 del self._token_cache[old]
         self._token_cache[token] = claims
+
+    # The holders of keys for links (authz/link_keys.py)
+
+    def link_holder(self, holder: str) -> Identify | None:
+        self._live.refresh()
+        user, generation = split_generation(holder) or (holder, 0)
+        member = self._member(user)
+        if member is None or member.user.generation != generation:
+            return None
+        # The request that has set or read the key had a service token if the account requires one. A link has none.
+        groups = ",".join([member.groups, *filter(None, map(self._settings.required_group, self._prefixes))])
+        return lambda environ: self._identify(environ, groups)
+
+    def personal_keys(self, holder: str, key: bytes) -> list[bytes]:
+        if (split_generation(holder) or (holder, 0))[0] not in self._members:
+            return []
+        foreign = () if self._site is None else self._site().foreign_keys("users")
+        return [personal_key(secret, holder, key) for secret in (self._default_key(), *foreign)]
+
+    def possible_owners(self, account: str, administrators: Collection[str]) -> set[str]:
+        self._live.refresh()
+        groups = (account, RESELLER_ADMIN, *administrators)
+        return {holder for group in groups for holder in self._holders_by_group.get(group, ())}
 
     # Account ACLs
 

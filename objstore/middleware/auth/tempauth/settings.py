@@ -10,7 +10,7 @@ from typing import ClassVar, Self
 from objstore.config.settings import SettingProblem, Settings, SettingType, boolean, choice, number, setting, text
 from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE, KeyPair, parse_pairs
 from objstore.middleware.auth.tempauth.tokens import fernet_key
-from objstore.middleware.auth.tempauth.users import PREFIXES, User, parse_users
+from objstore.middleware.auth.tempauth.users import GENERATION_LINE, PREFIXES, User, parse_generations, parse_users
 
 KEY_PREFIX = "fernet_key_"
 _REQUIRE_GROUP = "_require_group"
@@ -39,9 +39,10 @@ _keys = SettingType(_fernet_keys, "Fernet keys (32 bytes in base64url) separated
 class TempauthSettings(Settings):
     """Define each user as user_<account>_<user> = <key> [group ...] [storage_url], or with user64_ and both names in
     base64. S3 access keys are access_key_<ID> lines, which `objstore user` writes, and the owner_key line, which
-    `objstore up` writes. To require a group for a single prefix, set <PREFIX>_require_group = <group>."""
+    `objstore up` writes. A generation_ line counts the removed users of a name, and must stay. To require a group for
+    a single prefix, set <PREFIX>_require_group = <group>."""
 
-    WILDCARDS: ClassVar[tuple[str, ...]] = (*PREFIXES, KEY_PREFIX, KEY_LINE, CHOSEN_LINE)
+    WILDCARDS: ClassVar[tuple[str, ...]] = (*PREFIXES, GENERATION_LINE, KEY_PREFIX, KEY_LINE, CHOSEN_LINE)
 
     reseller_prefix: tuple[str, ...] = setting(
         "AUTH",
@@ -87,7 +88,9 @@ class TempauthSettings(Settings):
         cls, pairs: Mapping[str, str], *, ignore: frozenset[str] = frozenset()
     ) -> tuple[Self, list[SettingProblem]]:
         rules = {
-            key: value for key, value in pairs.items() if key.endswith(_REQUIRE_GROUP) and not key.startswith(PREFIXES)
+            key: value
+            for key, value in pairs.items()
+            if key.endswith(_REQUIRE_GROUP) and not key.startswith((*PREFIXES, GENERATION_LINE))
         }
         rest = {key: value for key, value in pairs.items() if key not in rules}
         settings, problems = super().from_pairs(rest, ignore=ignore)
@@ -98,6 +101,9 @@ class TempauthSettings(Settings):
 
     def users(self) -> dict[str, User]:
         return parse_users(self.extra)[0]
+
+    def generations(self) -> dict[str, int]:
+        return parse_generations(self.extra)[0]
 
     def access_keys(self) -> dict[str, KeyPair]:
         """Returns the access keys that have a line in the section, by id, including revoked keys."""

@@ -2,9 +2,11 @@
 
     user_<account>_<user> = <key> [group ...] [storage_url]
     user64_<account in base64>_<user in base64> = ...       without padding; for names with spaces or underscores
+    generation_user_<account>_<user> = <number>             how many users of that name have been removed
 
 A word that contains :// is the storage URL. The groups .admin, .reseller_admin and .reseller_reader grant permissions,
-and so do .read:BUCKET and .write:BUCKET (authz/bucket_grants.py).
+and so do .read:BUCKET and .write:BUCKET (authz/bucket_grants.py). The generation keeps the grants and the tokens of a
+removed user from a later one of that name (authz/namesakes.py).
 """
 
 from __future__ import annotations
@@ -16,19 +18,22 @@ import hmac
 import logging
 import os
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
 from objstore.authz.bucket_grants import with_account
+from objstore.authz.namesakes import generation_groups, generation_name
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import IniFile, read_ini
 from objstore.config.settings import SettingProblem
 from objstore.runtime.disk import presence
 
 PREFIXES = ("user_", "user64_")
+GENERATION_LINE = "generation_"
 ADMIN = ".admin"
 _EXPECTED = "<key> [group ...] [storage_url]"
+_GENERATION_DIGITS_MAX = 8
 CHECK_INTERVAL_S = 1.0
 
 
@@ -37,6 +42,7 @@ class User:
     """A user of an account.
 
     binding: The value that the user's tokens must carry. It changes with the key but does not reveal it.
+    generation: The number of earlier users of this name.
     """
 
     account: str
@@ -45,6 +51,7 @@ class User:
     groups: tuple[str, ...]
     storage_url: str | None
     binding: str
+    generation: int = 0
 
     @property
     def identity(self) -> str:
@@ -70,7 +77,11 @@ class User:
             if self.storage_url:
                 owned.append(self.storage_url.rstrip("/").rpartition("/")[2])
             groups += [account for account in owned if account not in groups]
-        return ",".join(groups)
+        return ",".join([*groups, *generation_groups(self.identity, self.generation)])
+
+    def of_generation(self, generation: int) -> User:
+        binding = _binding(generation_name(self.identity, generation), self.key)
+        return replace(self, generation=generation, binding=binding)
 
 
 class UserStore(Protocol):
@@ -87,7 +98,7 @@ class UserStore(Protocol):
 def parse_users(pairs: Mapping[str, str]) -> tuple[dict[str, User], list[SettingProblem]]:
     """Returns the users by identity, and the problems of invalid user lines. Other options are skipped."""
     users: dict[str, User] = {}
-    problems: list[SettingProblem] = []
+    generations, problems = parse_generations(pairs)
     for option, value in pairs.items():
         if not option.startswith(PREFIXES):
             continue
@@ -97,8 +108,26 @@ def parse_users(pairs: Mapping[str, str]) -> tuple[dict[str, User], list[Setting
             # The value contains a key, so it is never shown.
             problems.append(SettingProblem(option, "***", _EXPECTED, str(error)))
         else:
-            users[user.identity] = user
+            users[user.identity] = user.of_generation(generations.get(user.identity, 0))
     return users, problems
+
+
+def parse_generations(pairs: Mapping[str, str]) -> tuple[dict[str, int], list[SettingProblem]]:
+    """Returns the generations by identity, and the problems of their lines. Other options are skipped."""
+    found: dict[str, int] = {}
+    problems: list[SettingProblem] = []
+    for option, value in pairs.items():
+        if not option.startswith(GENERATION_LINE):
+            continue
+        try:
+            identity = ":".join(_names(option.removeprefix(GENERATION_LINE)))
+            if not (value.isascii() and value.isdigit() and len(value) <= _GENERATION_DIGITS_MAX):
+                raise ValueError("it is not such a number")
+        except ValueError as error:
+            problems.append(SettingProblem(option, value, "the number of removed users of that name", str(error)))
+        else:
+            found[identity] = max(int(value), found.get(identity, 0))
+    return found, problems
 
 
 def _user(option: str, value: str) -> User:
@@ -110,8 +139,11 @@ def _user(option: str, value: str) -> User:
     groups = tuple(word for word in words if "://" not in word)
     if _may_be_in_comment(key, groups):
         raise ValueError("a right follows a # or ;, so put a space before a comment, or the rights first")
-    binding = hmac.new(key.encode(), f"objstore token of {account}:{name}".encode(), hashlib.sha256).hexdigest()[:32]
-    return User(account, name, key, groups, urls[0] if urls else None, binding)
+    return User(account, name, key, groups, urls[0] if urls else None, binding="")
+
+
+def _binding(name: str, key: str) -> str:
+    return hmac.new(key.encode(), f"objstore token of {name}".encode(), hashlib.sha256).hexdigest()[:32]
 
 
 def _may_be_in_comment(key: str, groups: Sequence[str]) -> bool:

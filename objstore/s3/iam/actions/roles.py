@@ -38,6 +38,7 @@ def _create(call: IamCall) -> Fields:
         boundary=requested_boundary(call),
         session_s_max=call.parameters.number("MaxSessionDuration", _SESSION_S, _SESSION_MAX_S, _SESSION_S),
         secret=new_secret(),
+        is_bound=True,
     )
     authorize_creation(call, ROLE, role, {"iam:permissionsboundary": (role.boundary,)} if role.boundary else {})
     _set_trust(call, role, "AssumeRolePolicyDocument")

@@ -9,7 +9,7 @@ from functools import partial
 
 from objstore.authz.iam.directory import EXTERNAL_PATH, GROUP, USER, USER_ID_PREFIX, IamAccessKey, IamIdentity
 from objstore.authz.iam.sealed_ids import KEY_PREFIX
-from objstore.authz.iam.service import KEYSTONE_ID
+from objstore.authz.iam.service import KEYSTONE_ID, policy_generation
 from objstore.s3.iam.actions.attachments import check_no_policies, check_policy_exists, requested_boundary
 from objstore.s3.iam.actions.tags import authorize_creation, requested_tags
 from objstore.s3.iam.call import IamAction, IamCall, check_limit, missing
@@ -56,7 +56,7 @@ def _rename(kind: str, call: IamCall) -> IamIdentity:
 
 def _create_user(call: IamCall) -> Fields:
     user = IamIdentity(name=call.name(USER), path=call.path(), created_s=call.now_s, tags=requested_tags(call))
-    user.id, user.boundary = new_id(USER_ID_PREFIX), requested_boundary(call)
+    user.id, user.boundary, user.is_bound = new_id(USER_ID_PREFIX), requested_boundary(call), True
     authorize_creation(call, USER, user, {"iam:permissionsboundary": (user.boundary,)} if user.boundary else {})
     check_policy_exists(call, user.boundary)
     call.check_new(USER, call.directory.users, user.name)
@@ -73,6 +73,7 @@ def _connect_to_external_user(call: IamCall, user: IamIdentity) -> None:
     external = _external_name(call, user.name)
     has_own_arn = call.caller.is_administrator or (user.name, user.path) == (external, "/")
     if has_own_arn and not (user.boundary or user.tags):
+        user.generation = policy_generation(call.identities, f"{call.directory.owner}:{user.name}")
         return
     if external is not None:
         raise _exists_externally(external)
@@ -115,6 +116,7 @@ def _update_user(call: IamCall) -> None:
     _rename(USER, call)
     if user.keys:
         _check_not_external(call, user)
+    user.is_bound |= user.name != old_name  # Grants to the new name were meant for someone else.
     if user.name.lower() != old_name.lower():
         if (external := _external_name(call, user.name)) is not None:
             raise _exists_externally(external)

@@ -7,7 +7,9 @@ import pytest
 
 from objstore.admin.configuration import register, replica
 from objstore.admin.configuration.node_files import NodeFiles
-from objstore.admin.users.user_file import NewUser, UserFile
+from objstore.admin.users.operations import LocalUsers
+from objstore.admin.users.removals import retire_removed
+from objstore.admin.users.user_file import NewUser, UserError, UserFile
 from objstore.cluster.agent import app
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.configuration.document import ClusterConfig
@@ -184,6 +186,39 @@ def test_of_two_concurrent_additions_of_one_user_the_second_is_refused(nodes):
     code, _, error = nodes.run(first, "user", "add", "a:bob", "--key", "lost")
     assert code == 1 and "already exists" in error
     assert nodes.values("tempauth.user_a_bob") == ["won .admin"] * 2
+
+
+def test_two_administrators_cannot_remove_each_other_on_different_nodes(nodes):
+    first, second = nodes.all
+    nodes.run(first, "user", "add", "a:one", "--key", "k", "--group", ".reseller_admin")
+    for other in (user for user in users(first).users() if ".reseller_admin" in user.groups and user.account != "a"):
+        nodes.run(first, "user", "remove", other.identity)
+    nodes.run(first, "user", "add", "a:two", "--key", "k", "--group", ".reseller_admin")
+    first.stop()
+    own, others = (LocalUsers(node.directory, "test", keeps_administrator=True) for node in nodes.all)
+    nodes.register.before_write = lambda: others.remove("a", "one")
+    with pytest.raises(UserError, match="last administrator"):
+        nodes.agents.blocking(lambda: own.remove("a", "two"))
+    nodes.poll()
+    assert (nodes.values("tempauth.user_a_one"), nodes.values("tempauth.user_a_two")) == (
+        [None] * 2,
+        ["k .reseller_admin"] * 2,
+    )
+    assert nodes.values("tempauth.generation_user_a_two") == [None] * 2
+
+
+def test_all_nodes_count_a_removal_once(nodes):
+    first, second = nodes.all
+    for count in (1, 2):
+        nodes.run(first, "user", "add", "a:bob", "--key", "k")
+        retire_removed(second.directory)
+        nodes.run(first, "user", "remove", "a:bob") if count == 1 else users(first).remove("a", "bob")
+        nodes.poll()  # The removal by an edit reaches the other node before its own node has noticed it.
+        for node in nodes.all:
+            retire_removed(node.directory)
+        nodes.poll()
+        assert nodes.values("tempauth.generation_user_a_bob") == [str(count)] * 2
+    assert nodes.problems() == []
 
 
 def test_edited_users_are_published_but_invalid_lines_and_removed_root_secrets_are_not(nodes):

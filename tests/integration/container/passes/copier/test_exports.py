@@ -162,6 +162,13 @@ def test_a_rule_stops_when_the_auth_filter_no_longer_admits_its_author(exports, 
     assert OWNER in exports.failures()["after"]
 
 
+def test_a_namesake_does_not_revive_a_rule(exports):
+    assert exports.store(OWNER) == 200
+    exports.set_users(USERS | {"generation_user_main_owner": "1"})
+    assert exports.copy("after") == []
+    assert "has been removed" in exports.failures()["after"]
+
+
 def test_a_node_without_auth_filters_uses_the_recorded_decision_and_the_present_policy(exports):
     exports.set_users(None)
     assert exports.store(OWNER) == 200

@@ -123,9 +123,9 @@ def test_no_secret_is_in_a_repr():
     assert "testing" not in repr(auth().find("test:tester"))
 
 
-def test_the_file_is_checked_at_once_only_for_a_key_that_no_source_has_had():
+def test_the_file_is_checked_at_once_only_for_a_key_that_no_source_has_had(tmp_path):
     checks, options, chosen = [], dict(USERS), {"KEY1": "the key of another source"}
-    source = SimpleNamespace(seen=None, path="", section="", pairs=lambda: options)
+    source = SimpleNamespace(seen=None, path=tmp_path / "proxy.conf", section="", pairs=lambda: options)
     source.signature = lambda: checks.append(1) or len(options)
     settings, _ = TempauthSettings.from_pairs(USERS)
     tempauth = Tempauth(RecordingApp(), settings, default_key=lambda: bytes(32), source=source, now=lambda: NOW_S)
