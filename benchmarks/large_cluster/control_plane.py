@@ -19,7 +19,7 @@ from objstore.cluster.rebalance.changes import RemoveNode
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state.node_state import encode_cluster_view
 from objstore.cluster.state.ring_pack import unpacked
-from objstore.cluster.status.report import status_json
+from objstore.cluster.status.report import cluster_status
 from objstore.console.api import cluster as console
 from objstore.middleware.monitoring.node_metrics import NodeMetrics
 from objstore.ring.formats.ring_file import load
@@ -91,10 +91,10 @@ def agents(cluster: LargeCluster, figures: Figures) -> None:
 
 def status(cluster: LargeCluster, figures: Figures) -> None:
     run, directory = cluster.agents.blocking, cluster.node.directory
-    with cluster.traffic() as traffic, figures.cpu("status, without loading the rings"):
-        found = run(status_json, directory, control.send_command(directory.run, {"do": "status"}))
+    with cluster.traffic() as traffic, figures.cpu("status: the local part, without loading the rings"):
+        found = run(cluster_status, directory, control.send_command(directory.run, {"do": "status"}))
     figures["status: requests"] = traffic.requests.total()
-    figures["status: other nodes known to respond"] = found["totals"]["other_nodes_responding"]
+    figures["status: other nodes known to respond"] = len(found.facts.others.digests)
     with cluster.traffic() as traffic, figures.cpu("overview: a node's report"):
         cluster.prepare_report("status")
     figures["overview: requests of each node"] = traffic.requests.total()

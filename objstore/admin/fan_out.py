@@ -9,11 +9,14 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
-from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import SMALL_CLUSTER_NODES, call_each
 from objstore.cluster.state.members import ClusterMember
 from objstore.core.errors import DomainError
+from objstore.runtime.disk import presence
+
+# Loading the agent's code would take half of status's run time on a single machine.
+lazy from objstore.cluster.agent.client import CoordinatorClient, connect
 
 _AT_ONCE = 256
 """The most concurrent requests. A command may have only 1,024 descriptors."""
@@ -42,7 +45,7 @@ def query_other_nodes(
     A DomainError from ask() is recorded as that node's problem. Raises DomainError if the other nodes cannot be
     determined.
     """
-    if not is_multi_node(directory):
+    if not presence.exists(directory.members_file):
         return NodeResponses()
     client = connect(directory)
     others = [node for node in client.members.nodes if node.id != client.me.id]

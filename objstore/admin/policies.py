@@ -23,6 +23,7 @@ from objstore.admin.reloads import ClusterMachines, MachineRequest, refuse
 from objstore.admin.reports.cluster_report import RESPONSE_TIMEOUT_S, validate_report
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.local import policy_settings
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.local.policy_state import (
@@ -37,7 +38,7 @@ from objstore.cluster.local.policy_state import (
 )
 from objstore.cluster.policies.advice import suitable_schemes
 from objstore.cluster.policies.definition import PolicyDefinition
-from objstore.cluster.policies.guarantees import PolicyGuarantees, guarantees_of, ring_replicas
+from objstore.cluster.policies.guarantees import PolicyGuarantees, guarantees_of, predicted_guarantees, ring_replicas
 from objstore.cluster.policies.layout import RingLayout, measured_layout, predicted_layout
 from objstore.cluster.rebalance.changes import AddDrives
 from objstore.cluster.rebalance.coordinator import RingCoordinator
@@ -51,14 +52,19 @@ from objstore.cluster.rebalance.new_policy import (
 from objstore.cluster.rebalance.node_addresses import name_of
 from objstore.cluster.rebalance.plan import Place
 from objstore.cluster.state.members import NODES_MAX
+from objstore.cluster.status.disks import disks_by_id, disks_in
+from objstore.cluster.strict_json import Fields
 from objstore.config.cluster import load_cluster
-from objstore.consistency.fault_tolerance import database_replicas_for
+from objstore.consistency.fault_tolerance import database_replicas_for, slots_per_disk
+from objstore.core.disks import DriveDisks, disk_groups
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies, Policy
 from objstore.ring.groups import group_of
-from objstore.ring.model import Device
+from objstore.ring.local import devices_of_server
+from objstore.ring.model import Device, Ring
 from objstore.runtime.concurrency.timed_calls import call_on_drives
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.host.block_devices import drive_disks
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import lock
 
@@ -98,7 +104,7 @@ class PolicyAdmin:
     def listings(self) -> list[PolicyListing]:
         """Returns every policy with the guarantees of its present placement."""
         rings, text = self._rings.rings, policy_settings.read_text(self.directory.etc)
-        databases = [measured_layout(rings[name]) for name in _DATABASES]
+        databases = [self._measured(rings[name]) for name in _DATABASES]
         found = []
         for policy in self.policies:
             if (ring := rings.get(policy.ring_name)) is None:
@@ -107,7 +113,7 @@ class PolicyAdmin:
                 )
             guarantees = guarantees_of(
                 policy.erasure or ring.replica_count,
-                measured_layout(ring),
+                self._measured(ring),
                 databases,
                 self._sizes_of(ring.devices),
                 has_erasure_coding=self.policies.has_erasure_coding,
@@ -124,7 +130,8 @@ class PolicyAdmin:
     def recommendations(self) -> list[PolicyGuarantees]:
         """Returns the suitable schemes for the cluster's drives, the recommended one first."""
         devices = weighted_devices(model_ring(self.directory.etc, self.policies))
-        return suitable_schemes(devices, self._sizes_of(devices))
+        sizes, sharing = self._sizes_of(devices), self._drives_per_disk(devices)
+        return [predicted_guarantees(each.scheme, devices, sizes, sharing) for each in suitable_schemes(devices, sizes)]
 
     def plan(self, wanted: PolicyDefinition, own: Sequence[ResolvedChange] = ()) -> PolicyListing:
         """Returns a new policy as it would be once the databases have enough replicas. Raises PolicyRefused.
@@ -138,7 +145,7 @@ class PolicyAdmin:
         self._check_members(devices)
         guarantees = guarantees_of(
             wanted.scheme,
-            predicted_layout(devices, ring_replicas(wanted.scheme)),
+            self._predicted(devices, ring_replicas(wanted.scheme)),
             [self._grown_layout(name, policy) for name in _DATABASES],
             self._sizes_of(devices, free),
             has_erasure_coding=self.policies.has_erasure_coding or policy.erasure is not None,
@@ -265,9 +272,40 @@ class PolicyAdmin:
 
     def _grown_layout(self, name: str, policy: Policy) -> RingLayout:
         ring, needed = self._rings.rings[name], self._database_replicas(policy)
-        return (
-            measured_layout(ring) if ring.replica_count >= needed else predicted_layout(weighted_devices(ring), needed)
-        )
+        return self._measured(ring) if ring.replica_count >= needed else self._predicted(weighted_devices(ring), needed)
+
+    def _measured(self, ring: Ring) -> RingLayout:
+        most = slots_per_disk(ring, disks_by_id(ring.devices, self._disks))
+        return replace(measured_layout(ring), slots_per_disk=most)
+
+    def _predicted(self, devices: Sequence[Device], replicas: float) -> RingLayout:
+        return predicted_layout(devices, replicas).with_shared_disks(self._drives_per_disk(devices))
+
+    def _drives_per_disk(self, devices: Sequence[Device]) -> int:
+        groups = disk_groups({each.id: each.ip for each in devices}, disks_by_id(devices, self._disks))
+        return max(map(len, groups), default=1)
+
+    @cached_property
+    def _disks(self) -> Mapping[DrivePlace, DriveDisks]:
+        """The hardware of every drive that responds."""
+        paths = {
+            (server.address, device.device): server.devices / device.device
+            for server in self._rings.servers
+            for ring in self._rings.rings.values()
+            for device in devices_of_server(ring, server.address)
+        }
+        found = call_on_drives({str(path): partial(drive_disks, path) for path in paths.values()}, _DRIVES_S)
+        remote = {each.place: each.disks for report in self._reports.values() for each in disks_in(report)}
+        return remote | {place: found[str(path)] for place, path in paths.items() if str(path) in found}
+
+    @cached_property
+    def _reports(self) -> Mapping[str, Fields]:
+        """The status of the other nodes that respond."""
+        with suppress(DomainError):
+            return query_other_nodes(
+                self.directory, lambda client, node: validate_report(client.report(node, "status")), RESPONSE_TIMEOUT_S
+            ).good
+        return {}
 
     def _sizes_of(
         self, devices: Iterable[Device | None], free: Mapping[Place, float] | None = None
@@ -295,10 +333,7 @@ class PolicyAdmin:
     def _remote_sizes(self) -> dict[Place, float]:
         sizes: dict[Place, float] = {}
         with suppress(DomainError):
-            reports = query_other_nodes(
-                self.directory, lambda client, node: validate_report(client.report(node, "status")), RESPONSE_TIMEOUT_S
-            )
-            for name, report in reports.good.items():
+            for name, report in self._reports.items():
                 address = self._rings.nodes[name]
                 for drive in (
                     each for node in report.objects("nodes", NODES_MAX) for each in node.objects("drives", _DRIVES_MAX)

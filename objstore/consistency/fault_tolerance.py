@@ -8,7 +8,7 @@ A partition has `count` replica slots on different drives. With erasure coding, 
     databases            1             majority    majority      with an erasure-coded policy, half suffice to read
 
 The figures apply to data that has reached all its slots. A write that was acknowledged while a drive was down tolerates
-one failure fewer until it has been repaired.
+one failure fewer until it has been repaired. Drives that share a disk count as one.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from itertools import filterfalse
 from typing import NamedTuple
 
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
+from objstore.core.disks import DriveDisks, disk_groups
 from objstore.core.policy import ErasureScheme
 from objstore.ring.lookup import placements, primary_ids
 from objstore.ring.model import Device, Ring, Row
@@ -44,6 +45,10 @@ class FailureCounts(NamedTuple):
     def in_nodes(self, slots_per_node: int) -> FailureCounts:
         """Converts drives to nodes, each of which holds at most this many slots of a partition."""
         return FailureCounts(*(count // slots_per_node for count in self))
+
+    def in_disks(self, slots_per_disk: int) -> FailureCounts:
+        """The same for disks that several drives share. Failures that have already happened stay as they are."""
+        return weakest([self, self.in_nodes(slots_per_disk)])
 
 
 def weakest(counts: Iterable[FailureCounts]) -> FailureCounts:
@@ -79,20 +84,44 @@ def slots_per_node(rows: Sequence[Row[int]], devices: Sequence[Device | None]) -
     """Returns the largest number of replica slots of one partition that are on one node."""
     nodes: dict[object, int] = {}
     node_of = {device.id: nodes.setdefault(device.machine, len(nodes)) for device in filter(None, devices)}
-    most = 1
-    for placement in set(placements(_sample(rows), node_of)):
-        if len(set(placement)) < len(placement):
-            most = max(most, *Counter(placement).values())
-    return most
+    return _most_with_one_label(rows, node_of)
 
 
 def slots_depending_on_node(ring: Ring, devices: Sequence[Device | None]) -> int:
     """The same as slots_per_node(), but a moving replica may still be only on its source. `devices` are the ring's."""
     node_of = {device.id: device.machine for device in filter(None, devices)}
-    most = slots_per_node(ring.rows, devices)
+    return max(slots_per_node(ring.rows, devices), _most_before_moves(ring, node_of))
+
+
+def slots_per_disk(ring: Ring, disks: Mapping[int, DriveDisks], unavailable: Collection[int] = ()) -> int:
+    """Returns the largest number of available replicas of one partition that the failure of one disk would take.
+
+    disks: The hardware of the drives that have reported it, by ID.
+    """
+    devices = [device for device in ring.devices if device is not None]
+    groups = disk_groups({device.id: device.ip for device in devices if device.id not in unavailable}, disks)
+    if not groups:
+        return 1
+    labels = {device.id: device.id for device in devices}
+    for group in groups:
+        labels |= dict.fromkeys(group, min(group))
+    most = max(_most_with_one_label(ring.rows, labels), _most_before_moves(ring, labels))
+    return min(most, max(map(len, groups)))  # A ring with too few drives names some of them twice.
+
+
+def _most_with_one_label(rows: Sequence[Row[int]], labels: Mapping[int, int]) -> int:
+    most = 1
+    for placement in set(placements(_sample(rows), labels)):
+        if len(set(placement)) < len(placement):
+            most = max(most, *Counter(placement).values())
+    return most
+
+
+def _most_before_moves(ring: Ring, labels: Mapping[int, object]) -> int:
+    most = 1
     for partition, move in ring.moves.items():
         before = (move.source if each == move.destination else each for each in primary_ids(ring.rows, partition))
-        most = max(most, *Counter(node_of.get(each, each) for each in before).values())
+        most = max(most, *Counter(labels.get(each, each) for each in before).values())
     return most
 
 

@@ -6,9 +6,10 @@
     507 with X-Objstore-Readable: yes   the drive is full or read-only
     507                                 the drive is missing, not mounted or out of service
 
-The first two responses also have this header, by which a server shows that it can take part in the move of a bucket:
+The first two responses also have these headers. The first shows that a server can take part in the move of a bucket:
 
     X-Objstore-Space: <bytes> <id>      the free space above the reserve, and the ID of the drive's file system
+    X-Objstore-Disks: <host> <disk> …   the fields of DriveDisks, percent-encoded; absent if the host has no ID
 
 proxy/readiness/ and proxy/consistency/row_quorum.py send the request, and http/wsgi/drive_probe.py handles it.
 """
@@ -17,10 +18,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import NamedTuple
+from urllib.parse import quote, unquote
+
+from objstore.core.disks import DriveDisks
 
 METHOD = "PROBE"
 READABLE = "x-objstore-readable"
 _SPACE = "x-objstore-space"
+_DISKS = "x-objstore-disks"
 
 
 class DriveSpace(NamedTuple):
@@ -37,3 +42,13 @@ class DriveSpace(NamedTuple):
 
     def headers(self) -> dict[str, str]:
         return {_SPACE: f"{self.free_bytes} {self.file_system}"}
+
+
+def disks_of(headers: Mapping[str, str]) -> DriveDisks | None:
+    """Parses a response. Returns None if the server does not report the disks."""
+    words = [unquote(word) for word in headers.get(_DISKS, "").split()]
+    return DriveDisks(words[0], frozenset(words[1:])) if words else None
+
+
+def disk_headers(disks: DriveDisks) -> dict[str, str]:
+    return {_DISKS: " ".join(map(quote, (disks.host, *sorted(disks.names))))} if disks.host else {}

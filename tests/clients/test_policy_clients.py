@@ -51,6 +51,6 @@ def test_each_client_selects_the_policy_and_reads_with_two_drives_gone(tmp_path,
         assert stored == pytest.approx(film.stat().st_size / 2, rel=0.01)
         for drive in drives[:2]:
             drive.rename(drive.with_suffix(".gone"))
-        until(lambda: "cold (2+2): data survives no further failure" in objstore("status", root)[1], "status notices")
+        until(lambda: "Drives:   2 of 4 available" in objstore("status", root)[1], "status notices")
         cluster.reload()  # New processes have nothing cached.
         assert run(*aws, "s3", "cp", "s3://by-aws/film", copy) == "" and copy.read_bytes() == film.read_bytes()

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from objstore.cluster.status.report import cluster_status
+from objstore.admin.reports.cluster_report import cluster_report
 from objstore.daemon import recon
 from objstore.runtime.process import control
 from tests.support.cluster import Cluster, is_alive, objstore, until
@@ -43,7 +43,7 @@ def test_a_node_is_stopped_and_started_with_its_daemons(cluster):
     assert os.getpriority(os.PRIO_PROCESS, first) >= max(5, os.getpriority(os.PRIO_PROCESS, servers))
 
     cluster.kill_node("n2")
-    assert cluster_status(cluster.directory, cluster.status()).totals["nodes_running"] == 1
+    assert cluster_report(cluster.directory)["totals"]["nodes_running"] == 1
     assert not is_alive(first)
     until(lambda: daemon_states(cluster) == {"-": "ready", "n1": "ready", "n2": "held"}, "n1's daemons run again")
     (second,) = cluster.pids(role="daemons")

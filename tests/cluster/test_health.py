@@ -5,6 +5,7 @@ import json
 import pytest
 
 from objstore.cli.recon.command import main as recon
+from tests.cluster.test_metrics import samples
 from tests.support.cluster import Cluster, objstore, until
 
 pytestmark = pytest.mark.cluster
@@ -23,6 +24,22 @@ def status(cluster):
 
 def copies(found):
     return [reason["text"] for reason in found["reasons"] if reason["what"] == "copies"]
+
+
+def test_a_store_on_one_disk_says_what_it_does_not_survive(cluster):
+    found = until(
+        lambda: (report := status(cluster)[1])["shared_disks"] and not copies(report) and report, "the probes"
+    )
+    assert [row["drive_failures"] for row in found["policies"]] == [{"data": 0, "reads": 0, "writes": 0}]
+    assert {each["what"] for each in found["reasons"]} <= {"near-full", "unknown"}  # These depend on the machine.
+    line = "the drives n1/d1, n2/d1, n3/d1 share one file system or disk; their data does not survive its failure\n"
+    until(lambda: line in objstore("status", cluster.directory.root)[1], "status names the drives")
+    until(lambda: tolerated(cluster) == {0}, "the metric agrees")
+
+
+def tolerated(cluster):
+    name = "objstore_policy_tolerated_failures"
+    return {value for (metric, _), value in samples(cluster).items() if metric == name}
 
 
 def test_the_verdict_follows_the_nodes_that_answer(cluster):

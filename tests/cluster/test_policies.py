@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+from contextlib import ExitStack
 
 import pytest
 
@@ -11,7 +12,9 @@ from tests.cluster.test_engine_conversion import Client, wait_until_healthy, wor
 from tests.cluster.test_metrics import samples, sum_of
 from tests.cluster.test_readiness import READABLE, WRITABLE, statuses
 from tests.support.cluster import STORAGE_KINDS, Cluster, objstore, until
+from tests.support.disks import own_disks
 from tests.support.machines import Machines
+from tests.support.mounts import Mount
 
 pytestmark = pytest.mark.cluster
 
@@ -24,11 +27,11 @@ def command(cluster, name, action, *words):
     return output
 
 
-def tolerance(cluster, *words):
+def tolerance(cluster):
     """Returns the further drives that status reports for the data, the reads and the writes of the policy cold."""
 
     def exact_rows():
-        status = json.loads(objstore("status", cluster.directory.root, "--json", *words)[1])
+        status = json.loads(objstore("status", cluster.directory.root, "--json")[1])
         return [each for each in status["policies"] if each["name"] == "cold" and not each["is_upper_bound"]]
 
     return tuple(until(exact_rows, "status has checked every replica", 300, 1)[0]["drive_failures"].values())
@@ -58,7 +61,7 @@ def test_the_stated_failures_are_tolerated_and_reported(tmp_path, scheme):
         os.urandom(99),
     )
     cluster.wait_for_slow_nodes()
-    try:
+    with own_disks(cluster):
         cluster.start("--no-daemons")
         assert [cluster.request("PUT", path, data)[0] for path, data in (("/c", None), ("/c/old", body))] == [201, 201]
         for failed, expected in enumerate([(2, 2, 1), (1, 1, 0), (0, 0, -1)]):
@@ -71,15 +74,13 @@ def test_the_stated_failures_are_tolerated_and_reported(tmp_path, scheme):
             assert b"old" in cluster.request("GET", "/c")[2]
             assert cluster.request("GET", "/c/old")[::2] == (200, body)
             assert cluster.request("PUT", f"/c/new-{failed}", body)[0] == (201 if failed < 2 else 503)
-    finally:
-        cluster.close()
 
 
 @pytest.mark.long
 def test_a_policy_is_added_to_one_directory_while_clients_work(tmp_path):
     cluster = Cluster(tmp_path)
     hurry(cluster)
-    with cluster:
+    with own_disks(cluster), cluster:
         assert cluster.request("PUT", "/c")[0] == 201
         old = Client(cluster, "a", 10)
         with working([old]):
@@ -97,7 +98,10 @@ def test_a_policy_is_added_to_one_directory_while_clients_work(tmp_path):
 
 @pytest.mark.long
 def test_a_policy_is_added_to_three_machines_from_any_of_them(tmp_path):
-    with Machines(tmp_path) as machines:
+    with ExitStack() as stack:
+        for point in (tmp_path / f"m{node}/drives/d{drive}" for node in (1, 2, 3) for drive in (1, 2)):
+            stack.enter_context(Mount(tmp_path, point, "tmpfs", 512 << 20))
+        machines = stack.enter_context(Machines(tmp_path))
         for _ in range(3):
             machine = machines.add(is_started=False, drive_count=2)
             hurry(machine)
@@ -117,12 +121,12 @@ def test_a_policy_is_added_to_three_machines_from_any_of_them(tmp_path):
             assert third.request("PUT", "/ec", headers=COLD)[0] == 201
             client = Client(second, "cold", 5, "ec")
             with working([client]):
-                until(lambda: is_settled(first) and tolerance(second, "--all") == (3, 3, 2), "six replicas", 600, 2)
+                until(lambda: is_settled(first) and tolerance(second) == (3, 3, 2), "six replicas", 600, 2)
         assert load(third.directory.etc / "container.ring.gz").replica_count == 6
         third.stop()
         for _ in range(20):
             client.step()
-        until(lambda: tolerance(second, "--all") == tolerance(second) == (1, 1, 0), "the loss is reported", 90, 2)
+        until(lambda: tolerance(second) == (1, 1, 0), "the loss is reported", 90, 2)
 
 
 @pytest.mark.long
@@ -130,7 +134,7 @@ def test_a_policy_is_added_to_three_machines_from_any_of_them(tmp_path):
 def test_a_drive_changes_without_lowering_the_tolerance_or_rebuilding(tmp_path, words):
     cluster = Cluster(tmp_path, part_power=4, policies=("cold:2+2",))
     hurry(cluster)
-    with cluster:
+    with own_disks(cluster), cluster:
         assert cluster.request("PUT", "/c")[0] == 201
         client = Client(cluster, "a", 40)
         command(cluster, "drive", *words, "--yes")
@@ -151,7 +155,7 @@ def test_a_drive_changes_without_lowering_the_tolerance_or_rebuilding(tmp_path, 
 def test_an_emptied_drive_counts_as_failed_until_the_reconstructor_has_filled_it(tmp_path):
     cluster = Cluster(tmp_path, part_power=4, policies=("cold:2+2",))
     hurry(cluster)
-    with cluster:
+    with own_disks(cluster), cluster:
         assert cluster.request("PUT", "/c")[0] == 201
         Client(cluster, "a", 20)
         until(lambda: len(list(tmp_path.glob("cache/n1/votes-*"))) == 3, "the node has records of its drive")
@@ -169,7 +173,7 @@ def test_an_emptied_drive_counts_as_failed_until_the_reconstructor_has_filled_it
 def test_a_dead_node_is_removed_while_the_drive_that_takes_its_place_is_being_filled(tmp_path):
     cluster = Cluster(tmp_path, part_power=4, policies=("cold:2+2",))
     hurry(cluster)
-    with cluster:
+    with own_disks(cluster), cluster:
         assert cluster.request("PUT", "/c")[0] == 201
         client = Client(cluster, "a", 30)
         cluster.kill_node("n1")

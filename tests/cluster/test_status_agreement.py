@@ -265,3 +265,27 @@ def test_a_late_machine_is_unknown_and_a_dead_coordinator_has_its_own_fix(tmp_pa
         assert command in objstore(*removal)[2]
         assert objstore(*command.split()[1:])[0] == 0
         assert "node holder" not in "".join(objstore(*removal)[1:]) + status(second)[1]
+
+
+@pytest.mark.long
+def test_status_and_metrics_cover_the_proxy_of_another_node(tmp_path):
+    def install(left_h):
+        end = datetime.now(UTC) + timedelta(hours=left_h)
+        shutil.copy(authority.issue("s3.example", since=end - timedelta(hours=24), until=end), served)
+
+    authority, served = make_authority(tmp_path), tmp_path / "served.pem"
+    install(9)
+    with Machines(tmp_path) as machines:
+        first, second = machines.add(), machines.add(is_started=False)
+        second.start("--tls-cert", str(served))
+        code, text, _ = objstore("metrics", first.directory.root)
+        assert code == 0 and all('["{}:{}"]'.format(*each.address) in text for each in machines.all), text
+        assert 'server_name: "s3.example"' in text
+
+        install(-1)
+        until(lambda: "Requests to n2 are failing" in status(first)[1], "the first node reports the outage")
+        assert status(first)[0] == 1
+
+        second.stop()
+        code, text, error = objstore("metrics", first.directory.root)
+        assert code == 1 and "objstore-proxy\n" in text and "the proxy of node n2 is not included" in error

@@ -31,7 +31,7 @@ def test_a_new_node_learns_the_size_from_another_and_is_not_counted_once_it_is_d
 
         second.crash()
         until(lambda: "(last response" in status(first, "--verbose"), "the node is missed")
-        assert "Other nodes: 0 of 1 responding" in status(first) and "backfilling" not in status(first, "--verbose")
+        assert "Nodes:    1 of 2 running" in status(first) and "backfilling" not in status(first, "--verbose")
 
 
 def test_requests_count_as_served_after_the_loss_of_one_of_three_machines(tmp_path):

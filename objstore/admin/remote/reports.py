@@ -33,18 +33,9 @@ def remote_ring_status(console: ConsoleClient) -> dict[str, Any]:
     return console.request(read, "GET", "rings")
 
 
-def remote_node_status(console: ConsoleClient) -> dict[str, Any]:
-    """Returns status_json() for the console's own directory."""
-    return console.request(Fields.plain, "GET", "processes")
-
-
 def remote_cluster_report(console: ConsoleClient) -> dict[str, Any]:
     """Returns the remote equivalent of cluster_report()."""
-    return console.request(
-        lambda response: {name: value for name, value in response.plain().items() if name in _REPORTED},
-        "GET",
-        "cluster",
-    )
+    return console.request(Fields.plain, "GET", "processes")
 
 
 def remote_day(console: ConsoleClient, step: int) -> tuple[list[dict[str, Any]], list[str]]:
@@ -54,6 +45,3 @@ def remote_day(console: ConsoleClient, step: int) -> tuple[list[dict[str, Any]],
         return [span.plain() for span in response.objects("spans", _LIST_MAX)], texts(response, "notes")
 
     return console.request(read, "GET", "requests", str(step))
-
-
-_REPORTED = ("health", "verdict", "reasons", "causes", "requests", "consistency", "nodes")

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence, Set
 from dataclasses import asdict, dataclass
 from itertools import chain
+from operator import itemgetter
 from typing import Any
 
 from objstore.admin.fan_out import NodeResponses, query_other_nodes
 from objstore.admin.reports.node_report import node_report, reason_to_json
-from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.health.diagnosis import cause_indexes, health_fields, request_impact
@@ -31,11 +31,13 @@ from objstore.cluster.state.change_steps import steps_of
 from objstore.cluster.state.members import NODES_MAX
 from objstore.cluster.state.members import read as read_members
 from objstore.cluster.status.changes import change_row
-from objstore.cluster.status.collect import available_replica_counts
+from objstore.cluster.status.collect import available_replica_counts, load_rings_in
 from objstore.cluster.status.consistency import consistency
+from objstore.cluster.status.disks import disks_in, shared_disk_rows
 from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
 from objstore.cluster.status.progress import FillProgress, progress_of, progress_rows
+from objstore.cluster.status.report import cluster_status
 from objstore.cluster.status.site import site_summary
 from objstore.cluster.status.verification import VerificationSummary, combined_verification, verification_in
 from objstore.cluster.strict_json import BadFields, Fields
@@ -44,7 +46,7 @@ from objstore.core.errors import DomainError
 from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.runtime.process import control
 
-RESPONSE_TIMEOUT_S = 4.0
+RESPONSE_TIMEOUT_S = 5.0
 """The deadline for all other nodes together. A report takes up to three seconds if a drive stalls."""
 _LIST_MAX = 10_000
 _TEXT_MAX = 4096
@@ -64,22 +66,30 @@ class _Finding:
     machine: str = ""
 
 
-def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """Returns a report with the keys `health`, `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals`,
-    `nodes`, `policies`, `reconstruction`, `progress`, `change`, `failed_drives`, `verification` and `engines`.
+def cluster_report(directory: ClusterDirectory, supervisor: control.Message | None = None) -> dict[str, Any]:
+    """Returns the output of `objstore status --json`. Of its keys, only `daemons`, `engines` and those of the
+    supervisor's response are limited to this machine.
 
     A node that does not report has the state "silent", and its `problem` gives the cause. Its drives count as
     unavailable only if they fail their probes, as `is_down` shows. The call blocks for at most RESPONSE_TIMEOUT_S
-    longer than node_report(). Raises control.NotRunning.
+    longer than cluster_status(). Raises control.NotRunning unless the supervisor's response is given.
     """
-    here = node_report(directory)
+    _rings = load_rings_in(directory.etc)  # The parts of the report share the rings while they are in use.
+    supervisor = supervisor or control.send_command(directory.run, {"do": "status"})
+    status = cluster_status(directory, supervisor)
+    here = node_report(directory, status)
     others: NodeResponses[Fields] = NodeResponses()
     with contextlib.suppress(DomainError):  # The local reasons already explain why the other nodes are unknown.
         others = query_other_nodes(
             directory, lambda client, node: validate_report(client.report(node, "status")), RESPONSE_TIMEOUT_S
         )
-    engines = engine_rows(directory, control.send_command(directory.run, {"do": "status"}))
-    return {**merge_reports(directory, here, others), "engines": engines, "site": site_summary(directory)}
+    return {
+        **{name: value for name, value in supervisor.items() if name != "ok"},
+        **merge_reports(directory, here, others),
+        "daemons": status.daemons,
+        "engines": engine_rows(directory, supervisor),
+        "site": site_summary(directory),
+    }
 
 
 def merge_reports(
@@ -131,6 +141,10 @@ def merge_reports(
     )
     is_upper_bound = hides_stale_replicas(reasons, {node["name"] for node in nodes} | others.problems.keys() - down)
     progress = progress_rows(dict(each for report in reports for each in _progress(report)))
+    probed = [
+        each for report in reports for each in disks_in(report) if lost.isdisjoint([each.place, (each.place[0], "")])
+    ]
+    disks = {each.place: each.disks for each in probed}
     is_changing = bool(mine.get("ring_change"))
     return {
         **health_fields(reasons, impact),
@@ -140,13 +154,16 @@ def merge_reports(
         "consistency": consistency(directory, reasons),
         "releases": {node["name"]: str(node.get("release", "")) for node in nodes},
         "totals": {
-            **_totals(nodes, len(unresponsive)),
-            "nodes_unknown": len(others.problems.keys() - down),
+            **_totals(nodes, others.problems.keys(), down, set(mine.get("late", ()))),
             "drives_silent": sum(report.number("drives_silent") for report in reports if "drives_silent" in report),
         },
-        **policy_status(directory, lost, stale, repair, is_upper_bound=is_upper_bound, is_changing=is_changing),
+        **policy_status(directory, lost, stale, repair, disks, is_upper_bound=is_upper_bound, is_changing=is_changing),
+        "shared_disks": shared_disk_rows(probed),
         "progress": progress,
         "change": _change(mine, reports, progress),
+        "event_targets": _latest(reports, "event_targets", "target"),
+        "replicated_buckets": _latest(reports, "replicated_buckets", "bucket", "destination"),
+        "bucket_moves": _latest(reports, "bucket_moves", "account", "container"),
         "failed_drives": [
             {"node": node["name"], "drive": drive["name"], "hardware": drive.get("hardware")}
             for node in nodes
@@ -199,10 +216,13 @@ def _is_outdated(reason: HealthProblem, silent: Collection[str], others: NodeRes
     return reason.node in others.problems and reason.text.startswith(STATE_UNKNOWN)
 
 
-def _totals(nodes: Sequence[Mapping[str, Any]], silent: int) -> dict[str, int]:
-    """Returns the keys of Status.totals for the whole cluster. The drives of the `silent` nodes are unknown."""
+def _totals(nodes: Sequence[Mapping[str, Any]], silent: Set[str], down: Set[str], late: Set[str]) -> dict[str, int]:
+    """Returns the capacity, the nodes and the drives. The drives of the `silent` nodes, which sent no report, are
+    unknown. The servers of the nodes that are `down` have failed their probes, and `late` ones have yet to respond."""
     drives = [(node, drive) for node in nodes for drive in node["drives"]]
     usable = [(node, drive) for node, drive in drives if not drive["problem"]]
+    ready = {node["name"] for node in nodes if node["state"] == "ready"} - down
+    serving = {node["name"] for node in nodes if node["state"] in ("ready", "partly ready")} - down
 
     def total(key: str) -> int:
         # Each drive reports its whole file system, which several drives may share.
@@ -211,15 +231,20 @@ def _totals(nodes: Sequence[Mapping[str, Any]], silent: int) -> dict[str, int]:
     return {
         "size_bytes": total("size_bytes"),
         "free_bytes": total("free_bytes"),
-        "nodes": len(nodes) + silent,
-        "nodes_running": sum(node["state"] == "ready" for node in nodes),
-        "nodes_silent": silent,
+        "nodes": len(nodes) + len(silent),
+        "nodes_running": len(ready - late),
+        "nodes_silent": len(silent),
+        "nodes_unknown": len((silent - down) | (ready & late)),
         "drives": len(drives),
-        "drives_available": sum(node["state"] in ("ready", "partly ready") for node, _ in usable),
-        "other_nodes": 0,
-        "other_nodes_responding": 0,
-        "other_nodes_unknown": 0,
+        "drives_available": sum(node["name"] in serving for node, _ in usable),
     }
+
+
+def _latest(reports: Sequence[Fields], key: str, *subject: str) -> list[Mapping[str, Any]]:
+    """Returns the latest row about each subject. A node that has handed the work over leaves an older one."""
+    rows = [each.plain() for report in reports if key in report for each in report.objects(key, _LIST_MAX)]
+    rows.sort(key=itemgetter(*subject, "reported_s"))
+    return list({itemgetter(*subject)(row): row for row in rows}.values())
 
 
 def validate_report(report: Fields) -> Fields:
@@ -238,6 +263,7 @@ def validate_report(report: Fields) -> Fields:
     report.objects("lost", _LIST_MAX)
     list(chain(_places(report, "lost"), _places(report, "read_only")))
     list(_stale(report))
+    list(disks_in(report))
     list(_progress(report))
     verification_in(report, ())
     if "drives_silent" in report:
@@ -270,7 +296,7 @@ def _missing_copies(
     if not lost:
         return ()
     try:
-        rings, policies = RingAdmin(directory).rings, configured_policies(directory)
+        rings, policies = load_rings_in(directory.etc), configured_policies(directory)
         return tuple(available_replica_counts(rings, lost, strong_rings(directory), policies, stale))
     except DomainError, ConfigError, OSError:
         return ()  # Problems with the rings are already among the reasons.

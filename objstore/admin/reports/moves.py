@@ -6,11 +6,11 @@ drives. All partitions leave a drained drive, in steps.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
-from objstore.admin.rings import RingAdmin
 from objstore.cluster.local.drive_contents import partitions_in
+from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.rebalance.usage import ring_directory
 from objstore.ring.local import devices_of_server
 from objstore.ring.model import Device, Ring
@@ -19,14 +19,14 @@ Drive = tuple[str, str]
 """The node name and the drive name."""
 
 
-def left_to_move(rings: RingAdmin) -> dict[Drive, int]:
+def left_to_move(servers: Iterable[ServerFile], rings: Mapping[str, Ring]) -> dict[Drive, int]:
     """Returns the number of partitions that must leave each local drive.
 
     The call blocks for as long as the drives do. An unreadable drive counts as having none.
     """
     found: dict[Drive, int] = {}
-    for server in rings.servers:
-        for name, ring in rings.rings.items():
+    for server in servers:
+        for name, ring in rings.items():
             if name.partition("-")[0] != server.role.removesuffix("-server"):
                 continue
             for device in devices_of_server(ring, server.address):

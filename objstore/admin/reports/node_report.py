@@ -1,6 +1,6 @@
 """The status of the nodes in one directory as JSON values: problems with suggested fixes, drives and daemons.
 
-The browser console displays this report, and the agent sends it to the consoles of other nodes.
+The agent sends this report to other nodes, and cluster_report.py merges it with theirs.
 """
 
 from __future__ import annotations
@@ -11,22 +11,21 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from objstore.admin.reports.moves import Drive, left_to_move
-from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import SMALL_CLUSTER_NODES
 from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.health.diagnosis import STEPS as STEPS  # This name is public here too.
 from objstore.cluster.health.diagnosis import step_for
 from objstore.cluster.health.rules import DriveSnapshot, HealthProblem
-from objstore.cluster.local.servers import recon_directories
+from objstore.cluster.local.servers import recon_directories, scan_servers
 from objstore.cluster.state.members import read as read_members
-from objstore.cluster.status.collect import ProbedDrives, process_snapshots
+from objstore.cluster.status.collect import load_rings_in, process_snapshots
+from objstore.cluster.status.disks import disks_to_json
 from objstore.cluster.status.hardware import hardware_to_json
 from objstore.cluster.status.progress import FillProgress
 from objstore.cluster.status.report import Status, affects_node_state, cluster_status
 from objstore.cluster.status.verification import local_verification
 from objstore.config.errors import ConfigError
-from objstore.core.errors import DomainError
 from objstore.daemon import recon
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.process import control
@@ -43,22 +42,21 @@ def peer_report(directory: ClusterDirectory) -> dict[str, Any]:
     """
     members = read_members(directory.etc)
     is_large = members is not None and len(members.nodes) > SMALL_CLUSTER_NODES
-    return node_report(directory, is_local=is_large, probed="local")
+    supervisor = control.send_command(directory.run, {"do": "status"})
+    return node_report(directory, cluster_status(directory, supervisor, is_local=is_large, probed="local"))
 
 
-def node_report(directory: ClusterDirectory, *, is_local: bool = False, probed: ProbedDrives = "all") -> dict[str, Any]:
+def node_report(directory: ClusterDirectory, status: Status) -> dict[str, Any]:
     """Returns a report with the keys `reasons`, `nodes`, `reconstruction`, `verification`, and those below.
 
-    lost, lost_elsewhere, read_only, has_proxy, largest_upload_bytes, coordinator: The fields of ClusterSnapshot.
+    lost, lost_elsewhere, read_only, has_proxy, largest_upload_bytes, coordinator, late: The fields of ClusterSnapshot.
     ring_change, is_reloading: The arguments of change_row().
     drives_silent: The number of drives that did not respond.
+    disks: ClusterSnapshot.hardware.
     stale: The replicas that are not in sync.
     silent: The nodes that did not respond to the coordinator.
-
-    Raises control.NotRunning.
+    event_targets, replicated_buckets, bucket_moves: The work that this machine's daemons are responsible for.
     """
-    supervisor = control.send_command(directory.run, {"do": "status"})
-    status = cluster_status(directory, supervisor, is_local=is_local, probed=probed)
     leaving = call_with_timeout({"leaving": lambda: _leaving(directory)}, MOVES_S).get("leaving", {})
     found, sharing = report(str(directory.root), status, leaving, _errors(directory)), _sharing(status.facts.disks)
     for node in found["nodes"]:
@@ -86,8 +84,8 @@ def _errors(directory: ClusterDirectory) -> dict[Drive, int]:
 
 def _leaving(directory: ClusterDirectory) -> Mapping[Drive, int]:
     try:
-        return left_to_move(RingAdmin(directory))
-    except DomainError, ConfigError, OSError:
+        return left_to_move(scan_servers(directory), load_rings_in(directory.etc))
+    except ConfigError, OSError:
         return {}  # Problems with the rings and the configuration are already among the reasons.
 
 
@@ -117,14 +115,19 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
         "lost": _places(status.facts.lost),
         "lost_elsewhere": _places(status.facts.lost_elsewhere),
         "read_only": _places(status.facts.read_only),
+        "disks": [disks_to_json(each) for each in status.facts.hardware],
         "has_proxy": status.facts.has_proxy,
         "largest_upload_bytes": status.facts.largest_upload_bytes,
         "coordinator": status.facts.coordinator,
         "ring_change": change and {**change.steps._asdict(), "is_paused": change.is_paused},
         "is_reloading": any(process.is_replacement for process in status.facts.processes),
-        "drives_silent": status.totals["drives_silent"],
+        "drives_silent": sum("/" in name for name in status.facts.uninspected),
+        "late": sorted(status.facts.late),
         "stale": [{**each._asdict(), "partitions": list(each.partitions)} for each in status.facts.stale],
         "silent": list(status.facts.others.silent),
+        "event_targets": [{**queue._asdict(), "node": node} for node, queue in status.events],
+        "replicated_buckets": [{**lag._asdict(), "node": node} for node, lag in status.lags],
+        "bucket_moves": [move._asdict() for move in status.moves],
         "reconstruction": status.facts.reconstruction.to_json(),
         "verification": local_verification(status.facts).to_json(),
     }

@@ -1,4 +1,4 @@
-"""objstore metrics: prints a Prometheus scrape configuration with all servers in the rings and the token."""
+"""objstore metrics: prints a Prometheus scrape configuration with all servers of the cluster and the token."""
 
 from __future__ import annotations
 
@@ -6,29 +6,46 @@ import argparse
 import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
+from objstore.admin.fan_out import query_other_nodes
 from objstore.cli.cluster.arguments import add_directory, existing_directory
 from objstore.cli.cluster.credentials import certificate_to_trust
+from objstore.cli.cluster.ring_changes import as_command_errors
 from objstore.cli.endpoint import endpoint
 from objstore.cli.recon.hosts import hosts
-from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
-from objstore.cluster.directory import STORAGE_KINDS
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.cluster.agent.client import connect, is_multi_node
+from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.local.self_signed import SelfSignedFiles
-from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile, proxy_exposure, read_server
+from objstore.cluster.strict_json import Fields
 from objstore.config.cluster import load_cluster
 from objstore.middleware.monitoring.metrics import metrics_token
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.runtime.disk import presence
+from objstore.runtime.net.listen import format_address, local_host
 
 EXAMPLE = """\
 example:
   objstore metrics >> /etc/prometheus/prometheus.yml   if that file has no scrape_configs yet
   objstore metrics --conf /etc/swift --proxy 10.0.0.8:8080 --proxy 10.0.0.9:8080
 
-The output contains the token that grants access to /metrics on every server. Proxies are not listed in the rings, so
-only the proxy in DIR is found automatically; add others with --proxy. Run the command again after adding or removing
-nodes. With a self-signed certificate, ca_file names the file that Prometheus must be able to read.
+The output contains the token that grants access to /metrics on every server. The other nodes are asked for their
+proxies; with --conf, name those with --proxy. Run the command again after adding or removing nodes. With a
+self-signed certificate, ca_file names the file that Prometheus must be able to read.
+
+Exit codes: 0 complete; 1 a node did not respond, so its proxy is missing from the output.
 """
+_DEADLINE_S = 5.0
+_NAMES_MAX = 65_536
+
+
+class _Proxy(NamedTuple):
+    """A scrape target. `server_name` is the name to verify if its certificate lacks the host of the URL."""
+
+    url: str
+    server_name: str = ""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -48,21 +65,28 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if (arguments.directory is None) == (arguments.conf is None):
         raise CommandError("expected either --cluster DIR or --conf DIR", code=USAGE)
+    members: dict[str, _Proxy] = {}
+    problems: dict[str, str] = {}
     if arguments.conf is not None:
         etc = arguments.conf.expanduser().resolve()
         proxy_conf = etc / "proxy-server.conf"
     else:
         directory = existing_directory(arguments)
         etc, proxy_conf = directory.etc, directory.proxy_conf
+        with as_command_errors():
+            members, problems = _member_proxies(directory) if is_multi_node(directory) else ({}, {})
     token = metrics_token(load_cluster(etc).secrets)
     own = read_server(proxy_conf, "proxy-server", PROXY_NODE) if presence.exists(proxy_conf) else None
-    proxies, ca_file = ([], "") if own is None else ([endpoint(own)], _ca_file(own, etc))
-    jobs = [*_proxy_jobs([*proxies, *arguments.proxy], token, ca_file), *_storage_jobs(etc, token)]
+    local, ca_file = ({}, "") if own is None else ({"": _Proxy(endpoint(own))}, _ca_file(own, etc))
+    proxies = [*(local | members).values(), *map(_Proxy, arguments.proxy)]
+    jobs = [*_proxy_jobs(proxies, token, ca_file), *_storage_jobs(etc, token)]
     terminal.note(token=token)
     terminal.say("scrape_configs:")
     for line in jobs:
         terminal.say(f"  {line}")
-    return OK
+    for name, problem in problems.items():
+        terminal.report_problem(f"the proxy of node {name} is not included: {problem}")
+    return FAILED if problems else OK
 
 
 def _ca_file(proxy: ServerFile, etc: Path) -> str:
@@ -72,17 +96,42 @@ def _ca_file(proxy: ServerFile, etc: Path) -> str:
     return str(files.authority) if files.is_used_as(proxy.settings.cert_file) else certificate_to_trust(proxy)
 
 
-def _proxy_jobs(proxies: Sequence[str], token: str, ca_file: str) -> Iterator[str]:
-    """Yields one job per URL scheme, because all targets of a Prometheus job share a scheme. The default is http."""
-    by_scheme: dict[str, list[str]] = {}
+def _member_proxies(directory: ClusterDirectory) -> tuple[dict[str, _Proxy], dict[str, str]]:
+    """Returns the proxies that other machines can reach, and the reason for each node that has not responded.
+
+    This node's proxy has the key "". Raises DomainError.
+    """
+    client = connect(directory)
+    found = query_other_nodes(directory, lambda _, node: _proxy_of(client.report(node, "proxy"), node.ip), _DEADLINE_S)
+    proxies = {"": _proxy_of(Fields(proxy_exposure(directory), "proxy"), client.me.ip), **found.good}
+    return {name: proxy for name, proxy in proxies.items() if proxy is not None}, found.problems
+
+
+def _proxy_of(report: Fields, node_ip: str) -> _Proxy | None:
+    """Parses the result of proxy_exposure(). Raises BadFields."""
+    if "port" not in report or not (report.truth("is_public") or report.text("host") == node_ip):
+        return None
+    host = report.text("host") if local_host(report.text("host")) == report.text("host") else node_ip
+    names = report.text("names", _NAMES_MAX).replace("*", "any").split()
+    # The names usually lead to a load balancer, so the address remains the target.
+    server_name = "" if host in names else next(iter(names), "")
+    scheme = "https" if report.truth("is_https") else "http"
+    return _Proxy(f"{scheme}://{format_address((host, report.number('port')))}", server_name)
+
+
+def _proxy_jobs(proxies: Sequence[_Proxy], token: str, ca_file: str) -> Iterator[str]:
+    """Yields one job for each scheme and server name, which all targets of a job share. The default is http."""
+    groups: dict[tuple[str, str], list[str]] = {}
     for proxy in proxies:
-        scheme, separator, address = proxy.rpartition("://")
-        by_scheme.setdefault(scheme if separator else "http", []).append(address)
-    for scheme, addresses in by_scheme.items():
-        yield from _job("objstore-proxy" if scheme == "http" else "objstore-proxy-tls", addresses)
+        scheme, separator, address = proxy.url.rpartition("://")
+        groups.setdefault((scheme if separator else "http", proxy.server_name), []).append(address)
+    for (scheme, server_name), addresses in groups.items():
+        name = "objstore-proxy" if scheme == "http" else "objstore-proxy-tls"
+        yield from _job(f"{name}-{server_name}" if server_name else name, addresses)
         yield f"  scheme: {scheme}"
-        if ca_file and scheme == "https":
-            yield f"  tls_config: {{ca_file: {json.dumps(ca_file, ensure_ascii=False)}}}"
+        tls = {"ca_file": ca_file, "server_name": server_name} if scheme == "https" else {}
+        if settings := [f"{key}: {json.dumps(value, ensure_ascii=False)}" for key, value in tls.items() if value]:
+            yield f"  tls_config: {{{', '.join(settings)}}}"
         yield f"  authorization: {{credentials: {token}}}"
 
 

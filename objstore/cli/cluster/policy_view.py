@@ -24,7 +24,7 @@ def listing_lines(listing: PolicyListing, *, is_default: bool, is_planned: bool 
     yield from guarantees.lines()
     if listing.is_pending:
         yield "  Clients cannot choose it yet. Repeat `objstore policy add` to finish."
-    if policy.erasure is not None and not listing.database_replicas:
+    if policy.erasure is not None and not listing.database_replicas and guarantees.layout.slots_per_disk == 1:
         if guarantees.drives.writes < 1:
             yield "  Warning: a write needs every drive that holds the object. See: objstore policy recommend"
         elif guarantees.layout.node_count > 1 and guarantees.nodes.writes < 1:

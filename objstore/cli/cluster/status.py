@@ -1,4 +1,4 @@
-"""objstore status: shows the cluster's health with its causes, and on request all processes and daemons."""
+"""objstore status: shows the whole cluster's health with its causes, and on request drives, processes and daemons."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from objstore.admin.reports.request_history import cluster_day, request_day
+from objstore.admin.reports.cluster_report import cluster_report
+from objstore.admin.reports.request_history import cluster_day
 from objstore.cli.cluster.arguments import add_cluster, existing_directory, supervisor_response
 from objstore.cli.cluster.status_summary import diagnosis_lines, headline, inventory_lines, is_outage, release_lines
 from objstore.cli.recon.numbers import format_bytes
@@ -25,7 +26,6 @@ from objstore.cluster.status.engines import engine_lines
 from objstore.cluster.status.hardware import failed_drive_lines
 from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.status.progress import progress_lines
-from objstore.cluster.status.report import status_json
 from objstore.cluster.status.verification import verification_lines
 from objstore.core.account_names import short_account
 from objstore.core.names import RESERVED
@@ -35,12 +35,12 @@ from objstore.runtime.process.expendable import result_of
 
 EXAMPLE = """\
 example:
-  objstore status --verbose    also list all problems, processes and daemons
+  objstore status --all        also list every drive
+  objstore status --verbose    also list all problems and drives, and this machine's processes and daemons
   objstore status --json
   objstore status --watch
-  objstore status --requests   show hourly request statistics of this node's proxy
-  objstore status --all        show the drives and problems of all nodes, not only local ones
-  objstore status --cluster https://storage.example.com:8090 --all   work remotely, through the console
+  objstore status --requests   show hourly request statistics
+  objstore status --cluster https://storage.example.com:8090   work remotely, through the console
 
 Exit codes: 0 OK; 3 DEGRADED, which needs attention; 1 OUTAGE, DATA AT RISK, or not running; 78 no cluster in DIR.
 """
@@ -69,7 +69,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("-v", "--verbose", action="store_true", help="also list all problems, processes and daemons")
     parser.add_argument("--requests", action="store_true", help="show requests, errors and bytes for the last 24 hours")
-    parser.add_argument("--all", action="store_true", help="query and report on all nodes of the cluster")
+    parser.add_argument("--all", action="store_true", help="also list every drive")
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -81,12 +81,10 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 class StatusSource:
     """The functions that fetch a cluster's status, locally or through a console. All of them raise CommandError.
 
-    node: Returns status_json() for one directory.
     cluster: Returns cluster_report().
     day: Returns the hourly request statistics of the last 24 hours, and messages about nodes that are not included.
     """
 
-    node: Callable[[], Mapping[str, Any]]
     cluster: Callable[[], Mapping[str, Any]]
     day: Callable[[], tuple[Sequence[Mapping[str, Any]], Sequence[str]]]
 
@@ -95,42 +93,27 @@ class StatusSource:
 def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[StatusSource]:
     if isinstance(arguments.directory, Path):
         directory = existing_directory(arguments)
-        yield StatusSource(
-            partial(_node, directory), partial(_cluster, directory), partial(_day, directory, is_whole=arguments.all)
-        )
+        yield StatusSource(partial(_cluster, directory), partial(_day, directory))
         return
     # These imports are deferred, because the status of a local directory needs none of their dependencies.
-    from objstore.admin.remote.reports import remote_cluster_report, remote_day, remote_node_status
+    from objstore.admin.remote.reports import remote_cluster_report, remote_day
     from objstore.cli.cluster.console_login import console_of
 
     with console_of(arguments, terminal) as console:
         assert console is not None, "it is an address"
         yield StatusSource(
-            partial(remote_node_status, console),
             partial(remote_cluster_report, console),
             partial(remote_day, console, _HOUR_MINUTES),
         )
 
 
-def _node(directory: ClusterDirectory) -> Mapping[str, Any]:
-    status: Mapping[str, Any] = result_of(
-        partial(status_json, directory, supervisor_response(directory, {"do": "status"}))
-    )
-    return status
-
-
 def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
-    # This import is deferred, because it loads the whole agent protocol.
-    from objstore.admin.reports.cluster_report import cluster_report
-
-    supervisor_response(directory, {"do": "status"})
-    report: Mapping[str, Any] = result_of(partial(cluster_report, directory))
+    supervisor = supervisor_response(directory, {"do": "status"})
+    report: Mapping[str, Any] = result_of(partial(cluster_report, directory, supervisor))
     return report
 
 
-def _day(directory: ClusterDirectory, *, is_whole: bool) -> tuple[Sequence[Mapping[str, Any]], Sequence[str]]:
-    if not is_whole:
-        return request_day(directory, time.time(), _HOUR_MINUTES), ()
+def _day(directory: ClusterDirectory) -> tuple[Sequence[Mapping[str, Any]], Sequence[str]]:
     day, problems = cluster_day(directory, time.time(), _HOUR_MINUTES)
     return day, [f"requests of {name} are not included: {problem}" for name, problem in problems.items()]
 
@@ -138,16 +121,20 @@ def _day(directory: ClusterDirectory, *, is_whole: bool) -> tuple[Sequence[Mappi
 def _print_status(source: StatusSource, arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.requests:
         return _print_requests(source, terminal, arguments.json)
-    printer, fetch = (print_cluster_status, source.cluster) if arguments.all else (print_node_status, source.node)
-    print_once = partial(printer, fetch, is_verbose=arguments.verbose)
+
+    def print_once(indent: int | None) -> int:
+        return print_report(
+            source.cluster(), terminal, arguments.json, indent, is_verbose=arguments.verbose, lists_drives=arguments.all
+        )
+
     if arguments.watch is None:
-        return print_once(terminal, arguments.json)
+        return print_once(2)
     is_screen = terminal.stdout.isatty() and not arguments.json
 
     def again() -> int:
         if is_screen:
             terminal.stdout.write(_CLEAR)
-        return print_once(terminal, arguments.json, indent=None)
+        return print_once(None)
 
     return watch(again, partial(time.sleep, arguments.watch))
 
@@ -190,49 +177,30 @@ def watch(again: Callable[[], int], pause: Callable[[], None]) -> int:
         return code
 
 
-def print_node_status(
-    node: Callable[[], Mapping[str, Any]],
+def print_report(
+    report: Mapping[str, Any],
     terminal: Terminal,
     as_json: bool,
     indent: int | None = 2,
     *,
     is_verbose: bool = False,
+    lists_drives: bool = False,
 ) -> int:
-    """Prints the status of one directory's nodes and returns the exit code. `node` is StatusSource.node."""
-    status = node()
-    code = _exit_code(status)
+    """Prints the result of cluster_report(), and returns the exit code."""
+    code = _exit_code(report)
     if as_json:
-        terminal.say(json.dumps(status, indent=indent))
+        terminal.say(json.dumps(report, indent=indent))
         return code
-    state = "running, but requests are failing" if is_outage(status) and status["state"] == "ready" else status["state"]
-    lines = [*_summary_lines(status, is_verbose), f"{status['directory']}: {state}"]
+    state = "running, but requests are failing" if is_outage(report) and report["state"] == "ready" else report["state"]
+    lines = [*_summary_lines(report, is_verbose), f"{report['directory']}: {state}"]
+    if is_verbose or lists_drives:
+        drives = [_drive_row(node, drive) for node in report["nodes"] for drive in node["drives"]]
+        lines += ["", *table(drives, _DRIVE_COLUMNS)]
     if is_verbose:
-        lines += ["", *table(status["processes"])]
-    if is_verbose and status["daemons"]:
-        lines += ["", *table([format_daemon_row(row, time.time()) for row in status["daemons"]], _DAEMON_COLUMNS)]
+        lines += ["", *table(report["processes"])]
+    if is_verbose and report["daemons"]:
+        lines += ["", *table([format_daemon_row(row, time.time()) for row in report["daemons"]], _DAEMON_COLUMNS)]
     _say_at_once(lines, terminal)
-    return code
-
-
-def print_cluster_status(
-    cluster: Callable[[], Mapping[str, Any]],
-    terminal: Terminal,
-    as_json: bool,
-    indent: int | None = 2,
-    *,
-    is_verbose: bool = False,
-) -> int:
-    """Prints the status of all nodes, as in the console, and returns the exit code.
-
-    `cluster` is StatusSource.cluster.
-    """
-    found = cluster()
-    code = _exit_code(found)
-    if as_json:
-        terminal.say(json.dumps(found, indent=indent))
-        return code
-    drives = [_drive_row(node, drive) for node in found["nodes"] for drive in node["drives"]]
-    _say_at_once([*_summary_lines(found, is_verbose), "", *table(drives, _DRIVE_COLUMNS)], terminal)
     return code
 
 
@@ -304,8 +272,6 @@ def reasons_of(found: Mapping[str, Any]) -> list[HealthProblem]:
 
 
 def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
-    """Returns the lines about consistency, or [] if the report is from a console whose release does not include
-    them."""
     sentences = found.get("consistency", ())
     return [f"  {text}" if index else f"Consistency is {text}" for index, text in enumerate(sentences)]
 

@@ -23,14 +23,15 @@ def headline(report: Mapping[str, Any]) -> str:
     """Returns the first line of status."""
     if is_outage(report):
         return f"Health: {OUTAGE}. {report['requests']['text']}"
-    assurance = ". No data is known to be at risk." if report["verdict"] == ClusterHealth.DEGRADED else ""
+    has_spare = all(row["drive_failures"]["data"] > 0 for row in report.get("policies", ()))
+    assurance = ". No data is known to be at risk." if report["verdict"] == ClusterHealth.DEGRADED and has_spare else ""
     return f"Health: {report['verdict']}{assurance}"
 
 
 def diagnosis_lines(report: Mapping[str, Any], problems: Sequence[HealthProblem]) -> list[str]:
     """Returns the health, its causes with the steps that help, and the effect on requests.
 
-    report: The result of status_json() or cluster_report(), possibly of an earlier release.
+    report: The result of cluster_report().
     problems: Its parsed reasons.
     """
     lines = [headline(report)]
@@ -55,33 +56,24 @@ def _step(report: Mapping[str, Any], reason: Mapping[str, str], problem: HealthP
 
 
 def inventory_lines(report: Mapping[str, Any]) -> list[str]:
-    """Returns the lines about capacity, nodes and drives, or [] for a report of an earlier release."""
-    if "totals" not in report:
-        return []
+    """Returns the lines about capacity, nodes and drives."""
     totals = report["totals"]
-    size, free, others = totals["size_bytes"], totals["free_bytes"], totals["other_nodes"]
-    here = " on this machine" if others else ""
-    known = " on the responding nodes" if totals.get("nodes_silent") else here
+    size, free = totals["size_bytes"], totals["free_bytes"]
+    known = " on the responding nodes" if totals["nodes_silent"] else ""
     capacity = f"{describe_size(size - free)} of {describe_size(size)} used ({(size - free) / max(size, 1):.0%})"
     lines = [
         f"Capacity: {capacity}, {describe_size(free)} free{known}, before replication",
-        f"Nodes:    {totals['nodes_running']} of {totals['nodes']} running{here}",
+        f"Nodes:    {totals['nodes_running']} of {totals['nodes']} running",
         f"Drives:   {totals['drives_available']} of {totals['drives']} available{known}",
     ]
     if not size:
-        lines[0] = f"Capacity: unknown, because no drive{here} has reported its size"
+        lines[0] = "Capacity: unknown, because no drive has reported its size"
     if totals.get("nodes_unknown"):
         lines[1] += f"; {totals['nodes_unknown']} in an unknown state"
     if not totals["drives"]:
-        lines[2] = f"Drives:   none{here} has responded"
+        lines[2] = "Drives:   none has responded"
     if silent := totals.get("drives_silent"):
         lines[2] += f"; the totals leave out {silent} that may be spinning up"
-    if others:
-        unknown = totals.get("other_nodes_unknown", 0)
-        responding = f"{totals['other_nodes_responding']} of {others} responding"
-        state = f"{unknown} of {others} in an unknown state" if 0 < unknown < others else responding
-        state = f"{others} in an unknown state" if unknown == others else state
-        lines.append(f"Other nodes: {state}; --all shows the whole cluster")
     return lines
 
 

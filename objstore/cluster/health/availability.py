@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
+from objstore.core.disks import DriveDisks
 from objstore.core.policy import Policies
 from objstore.core.sizes import describe_size
 from objstore.ring.model import Ring
@@ -37,17 +38,26 @@ class DriveAccess(enum.Enum):
 
 
 class ProbeResult(NamedTuple):
-    """`space` is None if the server did not report it. `is_full` tells why a drive is READ_ONLY."""
+    """`space` and `disks` are None if the server did not report them. `is_full` tells why a drive is READ_ONLY."""
 
     access: DriveAccess
     reason: str = ""
     has_timed_out: bool = False
     space: DriveSpace | None = None
     is_full: bool = False
+    disks: DriveDisks | None = None
 
     @property
     def is_lost(self) -> bool:
         return self.access in (DriveAccess.UNAVAILABLE, DriveAccess.UNREACHABLE)
+
+
+class ProbedDisks(NamedTuple):
+    """The hardware that a server of `node` has reported for one of its drives."""
+
+    node: str
+    place: DrivePlace
+    disks: DriveDisks
 
 
 class ProbeFailure(NamedTuple):

@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from objstore.cluster.health.availability import COORDINATOR, DrivePlace, ProbeFailure
+from objstore.cluster.health.availability import COORDINATOR, DrivePlace, ProbedDisks, ProbeFailure
 from objstore.cluster.health.wording import daemon_work, process_title, ring_content, with_short_accounts
 from objstore.cluster.state.change_steps import ChangeSteps
 from objstore.cluster.state.config_summary import UNCONFIRMED, ConfigSummary
@@ -288,6 +288,7 @@ class ClusterSnapshot:
     largest_upload_bytes: The largest upload for which every probed drive has space, or None if that is unknown.
     coordinator: The name of the ring coordinator if it is another machine, or else "".
     rings_loaded_s: The time from which all nodes should have used the current rings.
+    hardware: The disks below the drives that have responded to their probes.
     """
 
     processes: tuple[ProcessSnapshot, ...] = ()
@@ -314,6 +315,7 @@ class ClusterSnapshot:
     coordinator: str = ""
     change: RingChange | None = None
     rings_loaded_s: float = 0.0
+    hardware: tuple[ProbedDisks, ...] = ()
 
     @property
     def unreachable(self) -> set[str]:

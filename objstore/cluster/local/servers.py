@@ -23,6 +23,7 @@ from objstore.config.settings import SettingProblem
 from objstore.core.addresses import is_loopback
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import NO_RESERVE, Reserve
+from objstore.runtime.net.server_certificate import UnusableCertificate, read_certificate
 
 PROXY_NODE = "-"
 RECON_KEY = "recon_cache_path"
@@ -138,12 +139,19 @@ def recon_directories(directory: ClusterDirectory) -> dict[str, Path]:
     return found
 
 
-def proxy_exposure(directory: ClusterDirectory) -> dict[str, bool]:
-    """Returns whether the proxy `is_https`, and whether it `is_public`, that is not on loopback. Raises ConfigError."""
+def proxy_exposure(directory: ClusterDirectory) -> dict[str, bool | int | str]:
+    """Returns whether the proxy `is_https`, and whether it `is_public`, that is not on loopback. Raises ConfigError.
+
+    If the node has a proxy, the result also has its `host`, its `port`, and the `names` in its certificate.
+    """
     if not directory.has_proxy:
         return {"is_https": False, "is_public": False}
-    settings = scan_server(directory.proxy_conf, "proxy-server", PROXY_NODE).settings
-    return {"is_https": bool(settings.cert_file), "is_public": not is_loopback(settings.bind_ip)}
+    proxy, names = scan_server(directory.proxy_conf, "proxy-server", PROXY_NODE), tuple[str, ...]()
+    (host, port), cert_file = proxy.address, proxy.settings.cert_file
+    with suppress(UnusableCertificate):  # Status reports it.
+        names = read_certificate(cert_file).names if cert_file else ()
+    exposure = {"is_https": bool(cert_file), "is_public": not is_loopback(proxy.settings.bind_ip)}
+    return {**exposure, "host": host, "port": port, "names": " ".join(names)}
 
 
 def current_nodes(directory: ClusterDirectory) -> list[str]:

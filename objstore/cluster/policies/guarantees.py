@@ -60,6 +60,9 @@ class PolicyGuarantees:
         for subject, field in (("Writes tolerate", "writes"), ("Reads tolerate", "reads"), ("Data survives", "data")):
             drives, nodes = getattr(self.drives, field), getattr(self.nodes, field)
             yield f"  {subject + ':':16} {failures_text(drives, nodes if self.layout.node_count > 1 else None)}"
+        if (count := self.layout.slots_per_disk) > 1:
+            noun = "fragments" if isinstance(self.scheme, ErasureScheme) else "replicas"
+            yield f"  Up to {count} {noun} of an object count as one, because their drives are not on separate disks."
 
 
 def guarantees_of(
@@ -83,21 +86,24 @@ def guarantees_of(
         counts = database_tolerance(each.slot_count, has_erasure_coding=has_erasure_coding, is_strong=is_strong)
         rings.append((counts, each))
     usable = layout.usable_bytes(sizes, erasure.data_fragments if erasure else 1)
+    drives = weakest(counts.in_disks(each.slots_per_disk) for counts, each in rings)
     return PolicyGuarantees(
         scheme,
         layout,
-        weakest(counts for counts, _ in rings),
-        weakest(counts.in_nodes(each.slots_per_node) for counts, each in rings),
+        drives,
+        weakest([drives, *(counts.in_nodes(each.slots_per_node) for counts, each in rings)]),
         usable,
         None if usable is None else round(sum(sizes[device] for device in layout.shares)),
     )
 
 
-def predicted_guarantees(scheme: Scheme, devices: Sequence[Device], sizes: Mapping[int, float]) -> PolicyGuarantees:
+def predicted_guarantees(
+    scheme: Scheme, devices: Sequence[Device], sizes: Mapping[int, float], drives_per_disk: int = 1
+) -> PolicyGuarantees:
     """Returns the statement about a policy that a new cluster with these drives would have."""
     erasure = erasure_of(scheme)
-    databases = predicted_layout(devices, max(3, database_replicas_for([erasure])))
-    layout = predicted_layout(devices, ring_replicas(scheme))
+    databases = predicted_layout(devices, max(3, database_replicas_for([erasure]))).with_shared_disks(drives_per_disk)
+    layout = predicted_layout(devices, ring_replicas(scheme)).with_shared_disks(drives_per_disk)
     return guarantees_of(scheme, layout, [databases], sizes, has_erasure_coding=erasure is not None)
 
 

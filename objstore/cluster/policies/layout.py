@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from objstore.consistency.fault_tolerance import fewest_available, slots_per_node
 from objstore.ring.builder.plan import TierPlan
@@ -28,12 +28,18 @@ class RingLayout:
     slot_count: The fewest different drives that a partition has.
     slots_per_node: The most slots of one partition that are on one node.
     shares: The fraction of all partitions that each drive holds, by device ID.
+    slots_per_disk: The most slots of one partition that are on one disk, which several drives may share.
     """
 
     slot_count: int
     slots_per_node: int
     node_count: int
     shares: Mapping[int, float]
+    slots_per_disk: int = 1
+
+    def with_shared_disks(self, drives_per_disk: int) -> RingLayout:
+        """Returns a predicted layout for the worst case, because the ring builder does not know about disks."""
+        return replace(self, slots_per_disk=min(self.slot_count, drives_per_disk))
 
     def usable_bytes(self, sizes: Mapping[int, float], data_fragments: int = 1) -> int | None:
         """Returns the size of the objects at which the first drive is full, or None if a drive's size is unknown.

@@ -23,6 +23,7 @@ from objstore.cluster.health.availability import (
     NEEDED_DOWN_AFTER_S,
     DriveAccess,
     DrivePlace,
+    ProbedDisks,
     ProbeResult,
     largest_uploads,
     late_probes,
@@ -166,6 +167,7 @@ def gather(
         if request_impact((), count_replicas(down)).state == "failing":
             results |= _probe_patiently(directory, late)
             late = {place: each for place, each in late.items() if place not in results}
+    hardware = [ProbedDisks(names.get(at[0], at[0][0]), at, each.disks) for at, each in results.items() if each.disks]
     largest = largest_uploads(results, own_rings, policies)
     results = with_full_drives(results, largest)
     unexplained = {place: each for place, each in results.items() if each.is_lost or place not in full}
@@ -204,6 +206,7 @@ def gather(
         "" if coordinator in directory.node_names() else coordinator,
         (elsewhere.change if coordinator else local_change(directory)) or _moving(own_rings),
         _last_change_s(directory.etc) + RINGS_LOADED_S,
+        tuple(hardware),
     )
 
 

@@ -104,11 +104,12 @@ def _greet(plain: socket.socket, address: Address, traffic: TrafficSource, deadl
 def _result_of(response: BoundedResponse) -> ProbeResult | None:
     if REFUSED in response.headers:
         return ProbeResult(DriveAccess.UNREACHABLE, _printable(response.headers[REFUSED]))
-    space = probe.DriveSpace.of(response.headers)
+    space, disks = probe.DriveSpace.of(response.headers), probe.disks_of(response.headers)
     if is_success(response.status):
-        return ProbeResult(DriveAccess.WRITABLE, space=space)
+        return ProbeResult(DriveAccess.WRITABLE, space=space, disks=disks)
     if probe.READABLE in response.headers:
-        return ProbeResult(DriveAccess.READ_ONLY, _printable(response.body.decode(errors="replace")), space=space)
+        reason = _printable(response.body.decode(errors="replace"))
+        return ProbeResult(DriveAccess.READ_ONLY, reason, space=space, disks=disks)
     if response.status < HTTPStatus.INTERNAL_SERVER_ERROR or response.status == HTTPStatus.NOT_IMPLEMENTED:
         return None
     return ProbeResult(DriveAccess.UNAVAILABLE)

@@ -9,12 +9,11 @@ A dead or unmounted drive no longer tells them, so the node records them while t
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from objstore.cluster.health.rules import DriveSnapshot
 from objstore.daemon import recon
 from objstore.runtime.host.block_devices import DriveHardware, PhysicalDisk, hardware_of
 
@@ -55,15 +54,6 @@ def hardware_to_json(hardware: DriveHardware | None) -> dict[str, Any] | None:
     if hardware is None:
         return None
     return {"mount_point": hardware.mount_point, "disks": [disk._asdict() for disk in hardware.disks]}
-
-
-def failed_drive_rows(drives: Iterable[DriveSnapshot]) -> list[dict[str, Any]]:
-    """Returns the field `failed_drives` of a report."""
-    return [
-        {"node": drive.node, "drive": drive.device, "hardware": hardware_to_json(drive.hardware)}
-        for drive in drives
-        if drive.problem
-    ]
 
 
 def failed_drive_lines(report: Mapping[str, Any]) -> list[str]:

@@ -96,15 +96,16 @@ def machine_loss(
 
 
 def machine_lines(report: Mapping[str, Any]) -> list[str]:
-    """Formats the result of machine_loss(), or returns [] for a report without one."""
+    """Formats the field `machines`, or returns [] for a report without one."""
     if not (found := report.get("machines")):
         return []
+    shared = ["          some of them run on one host, whose loss may not be survived"] * found["share_hosts"]
     if found["requests_survive"]:
-        return [f"Machines: {found['count']}; data and requests survive the loss of any one"]
+        return [f"Machines: {found['count']}; data and requests survive the loss of any one", *shared]
     verdict = "its loss is not survived" if found["count"] == 1 else "the loss of one may not be survived"
     if found["data_survives"]:
         verdict = "data survives the loss of any one, but requests would fail"
-    return [f"Machines: {found['count']}; {verdict}; {found['needed']}"]
+    return [f"Machines: {found['count']}; {verdict}; {found['needed']}", *shared]
 
 
 def _needed(short: Sequence[_RingSpread], directory: str, is_growing: bool) -> str:
@@ -122,7 +123,7 @@ def _needed(short: Sequence[_RingSpread], directory: str, is_growing: bool) -> s
         only = f" --policy {shlex.quote(policy.name)}" if policy is not None else ""
         return f"raise the replica count: objstore ring replicas --cluster {directory} {REPLICAS}{only}"
     if few or any(each.most_on_one > each.goal[1] for each in short):
-        return f"the data has yet to spread; see: objstore status --all --cluster {directory}"
+        return f"the data has yet to spread; see: objstore status --cluster {directory}"
     name = next(each.policy.name for each in short if each.policy is not None)
     return f"writes to the policy {name} need all its fragments; use a scheme with two parity fragments"
 

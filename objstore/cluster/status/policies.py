@@ -2,6 +2,7 @@
 
 Two sources give the figure, and the lower one counts. The rings, the unavailable drives and the stale replicas show
 what a fully written object has left. The reconstructors report objects that lack fragments on available drives.
+Drives that share a disk count as one.
 """
 
 from __future__ import annotations
@@ -12,11 +13,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, StaleReplicas
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.policies.guarantees import failures_text, scheme_text
 from objstore.cluster.rebalance.power_growth import power_advice
 from objstore.cluster.state.ring_manifest import InvalidManifest, read_manifest
+from objstore.cluster.status.disks import disks_by_id, shared_disk_lines
 from objstore.cluster.status.machines import machine_lines, machine_loss
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
@@ -26,8 +29,10 @@ from objstore.consistency.fault_tolerance import (
     fewest_available,
     object_tolerance,
     slots_depending_on_node,
+    slots_per_disk,
     weakest,
 )
+from objstore.core.disks import DriveDisks
 from objstore.core.policy import Policies, Policy
 from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport
 from objstore.ring.formats.ring_file import RingFileError, load_shared
@@ -63,6 +68,7 @@ def policy_status(
     lost: Collection[tuple[Address, str]] | None,
     stale: Collection[StaleReplicas],
     report: ReconstructionReport,
+    disks: Mapping[DrivePlace, DriveDisks],
     *,
     is_upper_bound: bool = False,
     is_changing: bool = False,
@@ -71,6 +77,7 @@ def policy_status(
 
     lost: The drives that are unavailable, as in ClusterSnapshot.lost. If the state of other machines is unknown,
     this is None and no policy is listed.
+    disks: The hardware of the drives that have reported it.
     is_upper_bound: Whether there may be stale replicas that `stale` lacks.
     is_changing: Whether a change is in progress. Only the coordinator knows whether it raises the replica count.
     """
@@ -81,12 +88,14 @@ def policy_status(
             rings = {name: load_shared(directory.etc / f"{name}.ring.gz") for name in names}
             strong, root = strong_rings(directory), str(directory.root)
             is_growing = _is_growing(directory, is_changing)
-            rows = policy_rows(policies, rings, lost, strong, report, stale)
+            rows = policy_rows(policies, rings, lost, strong, report, disks, stale)
             advice = [] if is_growing else replica_advice(policies, rings, root)
             advice += power_advice(rings, root)
             is_degraded = any(row["degraded_objects"] or row["lost_objects"] for row in rows)
             is_complete = not (lost or stale or is_upper_bound or is_degraded)
             machines = machine_loss(policies, rings, strong, root, is_complete=is_complete, is_growing=is_growing)
+            hosts = {(address[0], each.host) for (address, _), each in disks.items()}
+            machines["share_hosts"] = len({host for _, host in hosts}) < len({ip for ip, _ in hosts})
         except RingFileError:
             pass  # The comparison of the rings reports it.
     return {
@@ -143,6 +152,7 @@ def policy_rows(
     lost: Collection[tuple[Address, str]],
     strong: Collection[str],
     report: ReconstructionReport,
+    disks: Mapping[DrivePlace, DriveDisks],
     stale: Collection[StaleReplicas] = (),
 ) -> list[dict[str, Any]]:
     """Returns the further failures that each policy tolerates, as JSON values. This function does no I/O.
@@ -164,6 +174,8 @@ def policy_rows(
         if policy is not None and (health := report.policies.get(policy.index)) is not None:
             drives = weakest([drives, drives._replace(data=health.tolerance, reads=health.tolerance)])
         nodes = drives.in_nodes(slots_depending_on_node(ring, ring.devices))
+        drives = drives.in_disks(slots_per_disk(ring, disks_by_id(ring.devices, disks), gone))
+        nodes = weakest([nodes, FailureCounts(*(max(count, 0) for count in drives))])
         return _RingTolerance(drives, nodes, is_upper_bound=in_sync.data < 0 <= serving.data)
 
     databases, rows = [tolerance(name) for name in _DATABASES], []
@@ -250,6 +262,7 @@ def policy_lines(report: Mapping[str, Any]) -> Iterator[str]:
         yield f"          {writes}"
         if row.get("is_upper_bound"):
             yield "          These figures may be too high, because status could not check every replica."
+    yield from shared_disk_lines(report)
     yield from machine_lines(report)
     yield from (f"Advice:   {text}" for text in report.get("advice", ()))
     progress = report.get("reconstruction")

@@ -98,9 +98,6 @@ def progress_lines(report: Mapping[str, Any]) -> Iterator[str]:
         # The line of the change has the time for all steps, and a second one would contradict it.
         shown = {**row, "left_s": None} if (report.get("change") or {}).get("left_s") is not None else row
         yield f"{row['kind'].capitalize() + ':':9} {drives}: {progress_text(shown)}"
-    local = {each.get("node") for each in report.get("processes", ())}
-    if local and any(each["what"] == "votes" and each["node"] not in local for each in report["reasons"]):
-        yield "Rebuild:  --all shows the progress on other nodes"
 
 
 def progress_text(row: Mapping[str, Any]) -> str:

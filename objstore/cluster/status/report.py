@@ -1,4 +1,4 @@
-"""The status of a running cluster directory, for `objstore status` and the browser console.
+"""The status of one running cluster directory, from which admin/reports/ builds that of the whole cluster.
 
 It combines the reports of the supervisor, the daemons and the drives with the resulting health.
 """
@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, TypeVar
@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.etc_checksums import damaged_files
-from objstore.cluster.health.diagnosis import RequestImpact, cause_indexes, health_fields, request_impact
+from objstore.cluster.health.diagnosis import RequestImpact, health_fields, request_impact
 from objstore.cluster.health.known_losses import read_losses
 from objstore.cluster.health.rules import (
     ClusterHealth,
@@ -35,16 +35,11 @@ from objstore.cluster.health.rules import (
 from objstore.cluster.local.servers import PROXY_NODE, recon_directories, scan_servers
 from objstore.cluster.setup.linked_drives import links
 from objstore.cluster.status.certificates import certificate_findings
-from objstore.cluster.status.changes import change_row
-from objstore.cluster.status.collect import ProbedDrives, gather, load_rings_in
-from objstore.cluster.status.consistency import consistency
+from objstore.cluster.status.collect import ProbedDrives, gather
 from objstore.cluster.status.damage import damage_problems, unmoved_problem
-from objstore.cluster.status.engines import engine_rows
-from objstore.cluster.status.hardware import failed_drive_rows
-from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
-from objstore.cluster.status.progress import FillProgress, drive_progress, progress_rows
+from objstore.cluster.status.policies import configured_policies, fragment_problems
+from objstore.cluster.status.progress import FillProgress, drive_progress
 from objstore.cluster.status.site import site_problems, site_summary
-from objstore.cluster.status.verification import local_verification
 from objstore.config.errors import ConfigError
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.daemon import recon
@@ -96,63 +91,6 @@ class Status:
             has_proxy=facts.has_proxy,
             largest_upload_bytes=facts.largest_upload_bytes,
         )
-
-    @property
-    def change(self) -> dict[str, Any] | None:
-        is_reloading = any(process.is_replacement for process in self.facts.processes)
-        return change_row(self.facts.change, progress_rows(self.progress), time.time(), is_reloading=is_reloading)
-
-    @property
-    def totals(self) -> dict[str, int]:
-        """The capacity, nodes and drives of this machine. A file system with several drives is counted once."""
-        facts = self.facts
-        usable = [disk for disk in facts.disks if not disk.problem]
-        systems = {disk.file_system or (disk.node, disk.device): disk for disk in usable}.values()
-        servers = [process for process in facts.processes if affects_node_state(process)]
-        nodes = {process.node for process in servers}
-        down = {process.node for process in servers if process.state not in ("ready", "draining")}
-        stopped = nodes - {process.node for process in servers if process.state == "ready"}
-        late = facts.late - facts.unreachable - down
-        responding = facts.others.digests.keys() - facts.unreachable - late
-        return {
-            "size_bytes": sum(disk.size for disk in systems),
-            "free_bytes": sum(disk.avail for disk in systems),
-            "nodes": len(nodes),
-            "nodes_running": len(nodes - down - facts.unreachable - late),
-            "nodes_unknown": len(nodes & late),
-            "drives": len(facts.disks),
-            "drives_available": sum(disk.node not in stopped | facts.unreachable for disk in usable),
-            "drives_silent": sum("/" in name for name in facts.uninspected),
-            "other_nodes": facts.others.count,
-            "other_nodes_responding": len(responding),
-            "other_nodes_unknown": max(0, facts.others.count - len(responding) - len(facts.unreachable - nodes)),
-        }
-
-    @property
-    def releases(self) -> dict[str, str]:
-        """The release that each responding node runs, or "" for 0.3 and earlier, which do not report it."""
-        own = {each.node: self.supervisor.get("release", "") for each in self.facts.processes if each.node != "-"}
-        return own | {node: summary.release for node, summary in self.facts.others.configs.items()}
-
-    def to_json(self) -> dict[str, Any]:
-        """Returns the status as JSON values."""
-        return {
-            **{name: value for name, value in self.supervisor.items() if name != "ok"},
-            "daemons": self.daemons,
-            **health_fields(self.reasons, self.impact),
-            "reasons": [asdict(reason) for reason in self.reasons],
-            "causes": cause_indexes(self.reasons),
-            "requests": asdict(self.impact),
-            "totals": self.totals,
-            "releases": self.releases,
-            "event_targets": [{**queue._asdict(), "node": node} for node, queue in self.events],
-            "replicated_buckets": [{**lag._asdict(), "node": node} for node, lag in self.lags],
-            "bucket_moves": [move._asdict() for move in self.moves],
-            "progress": progress_rows(self.progress),
-            "change": self.change,
-            "failed_drives": failed_drive_rows(self.facts.disks),
-            "verification": local_verification(self.facts).to_json(),
-        }
 
 
 def affects_node_state(process: ProcessSnapshot) -> bool:
@@ -249,35 +187,6 @@ def _latest_reports(
             found += [(node, each) for each in parse(recon.read(recon.recon_file(path, "container")))]
     found.sort(key=lambda pair: (subject(pair[1]), pair[1].reported_s))
     return list({subject(each): (node, each) for node, each in found}.values())
-
-
-def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:
-    """Returns Status.to_json() with the fields `engines`, `policies`, `reconstruction` and `consistency`, for which
-    other nodes are queried."""
-    # Rings are shared while they are in use, so the three parts of the report load them once.
-    _rings = load_rings_in(directory.etc)
-    status = cluster_status(directory, supervisor)
-    engines = engine_rows(directory, supervisor)
-    facts = status.facts
-    lost = facts.lost | facts.lost_elsewhere
-    counted_nodes = {problem.node for problem in status.reasons} - facts.unreachable
-    # Other machines report only how many of their partitions are stale, and not which.
-    is_upper_bound = any(facts.stale_partitions.values()) or hides_stale_replicas(status.reasons, counted_nodes)
-    is_upper_bound |= facts.others.lost is None
-    return {
-        **status.to_json(),
-        "engines": engines,
-        "site": site_summary(directory),
-        **policy_status(
-            directory,
-            lost,
-            facts.stale,
-            facts.reconstruction,
-            is_upper_bound=is_upper_bound,
-            is_changing=facts.change is not None,
-        ),
-        "consistency": consistency(directory, status.reasons),
-    }
 
 
 def daemon_rows(directory: ClusterDirectory) -> list[dict[str, Any]]:

@@ -17,9 +17,9 @@ from objstore.admin.rings import RingAdmin
 from objstore.admin.supervisor import request_supervisor
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.status.collect import load_rings_in
+from objstore.cluster.status.disks import shared_disk_sentences
 from objstore.cluster.status.machines import machine_lines
 from objstore.cluster.status.policies import configured_policies
-from objstore.cluster.status.report import status_json
 from objstore.cluster.strict_json import BadFields
 from objstore.config.errors import ConfigError
 from objstore.console.api.request import AdminRequest, ConsoleRefused
@@ -52,12 +52,12 @@ def status(asked: AdminRequest) -> Mapping[str, Any]:
     leaving = {(node["name"], drive["name"]): drive["leaving"] for node in found["nodes"] for drive in node["drives"]}
     moving = {"partitions": sum(leaving.values()), "left_s": asked.pace.left_s(leaving), "steps": steps}
     return {
-        "directory": str(asked.directory.root),
         "has_users": has_users(asked),
         "takes_nodes": is_multi_node(asked.directory),
         "moving": moving,
         "capacity": capacity,
-        "machines_text": "".join(machine_lines(found)),
+        "machines_text": "; ".join(line.strip() for line in machine_lines(found)),
+        "shared_disk_texts": shared_disk_sentences(found["shared_disks"]),
         **found,
     }
 
@@ -90,8 +90,8 @@ def rings(asked: AdminRequest) -> Mapping[str, Any]:
 
 
 def processes(asked: AdminRequest) -> Mapping[str, Any]:
-    """Returns the output of `objstore status DIR --json` for the console's own directory."""
-    return status_json(asked.directory, request_supervisor(asked.directory, {"do": "status"}))
+    """Returns the output of `objstore status DIR --json`."""
+    return cluster_report(asked.directory, request_supervisor(asked.directory, {"do": "status"}))
 
 
 def requests(asked: AdminRequest) -> Mapping[str, Any]:

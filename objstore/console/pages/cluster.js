@@ -23,7 +23,7 @@ import { toleranceSection } from "./tolerance.js";
  * @typedef {{severity: string, what: string, node: string, text: string, step: string, machine: string}} Reason
  * @typedef {{partitions: number, left_s: number | null, steps: string}} Moving left_s is null while it is unknown
  * @typedef {{directory: string, has_users: boolean, takes_nodes: boolean, health: string, reasons: Reason[], moving: Moving, change: {text: string} | null,
- *     causes: number[], requests: {state: string, text: string}, consistency: string[], machines_text: string, nodes: ClusterNode[],
+ *     causes: number[], requests: {state: string, text: string}, consistency: string[], machines_text: string, shared_disk_texts: string[], nodes: ClusterNode[],
  *     capacity: {policy: string, scheme: string, is_default: boolean, size_bytes: number, free_bytes: number}[],
  *     verification: {known_age_s: number | null, drives: number, unverified: string[], unknown: string[]},
  *     progress: (Transfer & {drives: string[]})[], totals: {size_bytes: number}, policies: import("./tolerance.js").PolicyState[], reconstruction: import("./tolerance.js").Progress}} ClusterReport
@@ -87,7 +87,7 @@ export function clusterView(administration) {
             element("ul", { class: "reasons", "aria-label": "Causes" }, ...causes.map((index) => reasonItem(reasons[index]))),
             ...(rest.length > 0 ? [element("p", {}, more)] : []),
             ...report.progress.map((each) => progressView(each, each.drives)),
-            ...toleranceSection(report.policies, report.reconstruction),
+            ...toleranceSection(report.policies, report.shared_disk_texts, report.reconstruction),
             element("div", { class: "bar" }, element("h2", {}, "Nodes"), ...(takesNodes ? [add] : [])),
             ...[report.machines_text, ...movingText(moving, report.progress.length > 0 || Boolean(report.change))].filter(Boolean).map((text) => element("p", {}, text)),
             element("ul", { class: "nodes", "aria-label": "Nodes" }, ...nodes.map(nodeItem)),

@@ -20,9 +20,10 @@ const COLUMNS = /** @type {const} */ ([
 
 /**
  * @param {PolicyState[]} policies
+ * @param {string[]} sharedDisks sentences about the drives that count as one
  * @param {Progress} progress
  */
-export function toleranceSection(policies, { done, total }) {
+export function toleranceSection(policies, sharedDisks, { done, total }) {
     if (policies.length === 0) {
         return [];
     }
@@ -31,7 +32,7 @@ export function toleranceSection(policies, { done, total }) {
     const repair = element("p", {}, `Restored ${numberText(done)} of ${countText(total, "missing fragment")}. `, element("progress", { max: total, value: done, "aria-label": "Fragments restored" }));
     const caveat = element("p", { class: "doubtful" }, "These figures may be too high, because the console could not check every replica.");
     const isUpperBound = policies.some((policy) => policy.is_upper_bound);
-    return [element("div", { class: "bar" }, element("h2", {}, "Further failures tolerated")), table, ...(isUpperBound ? [caveat] : []), ...(done < total ? [repair] : [])];
+    return [element("div", { class: "bar" }, element("h2", {}, "Further failures tolerated")), table, ...sharedDisks.map((text) => element("p", { class: "doubtful" }, `${text}.`)), ...(isUpperBound ? [caveat] : []), ...(done < total ? [repair] : [])];
 }
 
 /** @param {PolicyState} policy */

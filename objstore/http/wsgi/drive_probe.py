@@ -6,14 +6,21 @@ It writes nothing, so frequent readiness checks neither wear a drive nor keep it
 from __future__ import annotations
 
 import os
+import time
+from pathlib import Path
 
+from objstore.core.disks import DriveDisks
 from objstore.core.errors import DeviceUnavailable, InsufficientStorage
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices, Reserve
-from objstore.wire.probe import READABLE, DriveSpace
+from objstore.runtime.host.block_devices import drive_disks
+from objstore.wire.probe import READABLE, DriveSpace, disk_headers
+
+_DISKS_KEPT_S = 60.0
+"""The disks of a file system change only when a volume is moved or extended."""
 
 
 class DriveProbeHandler:
@@ -21,6 +28,7 @@ class DriveProbeHandler:
         self._devices = devices
         self._reserve = reserve
         self._threads = DeviceThreads(1, devices.root)
+        self._disks: dict[str, tuple[int, float, DriveDisks]] = {}
 
     def __call__(self, request: Request) -> Response:
         """Raises DeviceUnavailable for a drive that cannot even be read."""
@@ -29,11 +37,19 @@ class DriveProbeHandler:
         try:
             problem = self._threads.read_short(device, write_problem, path, self._reserve)
             space = self._threads.read_short(device, drive_space, path, self._reserve).headers()
+            space |= disk_headers(self._threads.read_short(device, self._disks_of, path))
         except OSError as error:
             raise DeviceUnavailable(device, str(error)) from None
         if problem:
             return plain(HTTPStatus.INSUFFICIENT_STORAGE, problem, {READABLE: "yes", **space})
         return plain(HTTPStatus.NO_CONTENT, headers=space)
+
+    def _disks_of(self, path: str) -> DriveDisks:
+        """Raises OSError if the drive cannot be read."""
+        number, known = os.stat(path).st_dev, self._disks.get(path)
+        if known is None or known[0] != number or time.monotonic() > known[1]:
+            known = self._disks[path] = number, time.monotonic() + _DISKS_KEPT_S, drive_disks(Path(path))
+        return known[2]
 
 
 def drive_space(path: str, reserve: Reserve) -> DriveSpace:

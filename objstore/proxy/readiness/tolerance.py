@@ -9,11 +9,14 @@ from objstore.consistency.fault_tolerance import (
     database_tolerance,
     fewest_available,
     object_tolerance,
+    slots_per_disk,
     weakest,
 )
+from objstore.core.disks import DriveDisks
 from objstore.core.policy import Policies, Policy
 from objstore.proxy.readiness.survey import RingSurvey
 from objstore.ring.model import Ring
+from objstore.wire.probe import disks_of
 
 
 class SurveyedTolerance:
@@ -22,6 +25,7 @@ class SurveyedTolerance:
     def __init__(self, policies: Policies) -> None:
         self._policies = policies
         self._scans: dict[str, tuple[Ring, dict[frozenset[int], int]]] = {}
+        self._disk_scans: dict[str, tuple[tuple[Ring, dict[int, DriveDisks], frozenset[int]], int]] = {}
 
     def by_policy(self, rings: Mapping[str, RingSurvey]) -> dict[str, FailureCounts]:
         """Returns the tolerance of each policy by its name. A full drive counts as failed only for writes."""
@@ -46,4 +50,12 @@ class SurveyedTolerance:
             healthy = database_tolerance(slots, has_erasure_coding=has_erasure_coding, is_strong=found.is_strong)
         else:
             healthy = object_tolerance(slots, policy.erasure, is_strong=found.is_strong)
-        return healthy.after(slots - readable)._replace(writes=healthy.writes - (slots - writable))
+        left = healthy.after(slots - readable)._replace(writes=healthy.writes - (slots - writable))
+        return left.in_disks(self._slots_per_disk(name, found, drives - found.readable))
+
+    def _slots_per_disk(self, name: str, found: RingSurvey, failed: frozenset[int]) -> int:
+        disks = {id: each for id, headers in found.responses.items() if (each := disks_of(headers))}
+        inputs, known = (found.ring, disks, failed), self._disk_scans.get(name)
+        if known is None or known[0] != inputs:
+            known = self._disk_scans[name] = inputs, slots_per_disk(*inputs)
+        return known[1]

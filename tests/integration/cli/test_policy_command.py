@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from objstore.admin import policies
 from objstore.cluster.agent.admission import Applicant
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation.founding import found_cluster
@@ -19,6 +20,7 @@ from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan
 from objstore.cluster.trust import certificate
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.core.disks import DriveDisks
 from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load, save
 from objstore.runtime.clock import SystemClock
@@ -35,6 +37,13 @@ def init(root, *options):
 
 def listed(root):
     return {each["name"]: each for each in json.loads(objstore("policy", "list", root, "--json")[1])}
+
+
+@pytest.fixture(autouse=True)
+def separate_disks(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(policies, "drive_disks", lambda path: DriveDisks("host", frozenset([str(path)])))
+        yield patch
 
 
 @pytest.fixture
@@ -158,3 +167,10 @@ def test_a_missing_library_is_reported(tmp_path, command):
     done = subprocess.run(arguments, capture_output=True, text=True, timeout=60)
     assert done.returncode and "erasure coding needs the package pyeclib" in done.stdout + done.stderr
     assert "Traceback" not in done.stderr
+
+
+def test_folders_on_one_disk_tolerate_no_failure(root, separate_disks):
+    separate_disks.undo()
+    for words in ("list", root), ("recommend", root), ("add", root, "cold:2+2", "--plan"):
+        output = objstore("policy", *words)[1]
+        assert "Data survives:   no failure\n  Up to " in output and "failed drive" not in output

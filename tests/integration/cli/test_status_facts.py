@@ -10,6 +10,9 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.admin.fan_out import NodeResponses
+from objstore.admin.reports.cluster_report import merge_reports
+from objstore.admin.reports.node_report import node_report
 from objstore.cli.cluster.status import EXIT_CODES, format_daemon_row, health_lines, watch
 from objstore.cli.cluster.status_summary import inventory_lines
 from objstore.cluster.directory import ClusterDirectory
@@ -181,7 +184,7 @@ def test_looking_loads_no_code_of_servers_and_no_hub(directory):
     code = (
         "import pathlib, sys; from objstore.cli.cluster import status;"
         "from objstore.cluster.directory import ClusterDirectory;"
-        "found = status.status_json(ClusterDirectory(pathlib.Path(sys.argv[1])), {'processes': []});"
+        "found = status.cluster_report(ClusterDirectory(pathlib.Path(sys.argv[1])), {'processes': []});"
         "assert found['consistency'], found;"
         "heavy = ('eventlet', 'objstore.object', 'objstore.proxy', 'objstore.cluster.agent.service');"
         "print(*{name for name in sys.modules if name.startswith(heavy)})"
@@ -359,14 +362,18 @@ def test_a_silent_drive_is_a_problem_only_if_it_was_awake(directory, monkeypatch
     monkeypatch.setattr(collect, "call_on_drives", without_n2)
     facts = gathered(directory)
     reasons = [each for each in health_problems(facts, NOW_S) if each.what in whats(facts)]
-    status = Status({}, [], facts, reasons)
+    status = Status({"processes": processes()}, [], facts, reasons)
     assert EXIT_CODES[status.verdict] == code
-    assert inventory_lines(status.to_json())[2] == (
+    assert inventory(directory, status)[2] == (
         "Drives:   2 of 2 available; the totals leave out 1 that may be spinning up"
     )
 
 
-def test_drives_that_have_not_responded_have_no_capacity_of_zero():
-    report = Status({}, [], ClusterSnapshot(uninspected=("n1",)), []).to_json()
-    capacity, _, drives = inventory_lines(report)
+def inventory(directory, status):
+    return inventory_lines(merge_reports(directory, node_report(directory, status), NodeResponses()))
+
+
+def test_drives_that_have_not_responded_have_no_capacity_of_zero(directory):
+    status = Status({"processes": processes()}, [], ClusterSnapshot(uninspected=("n1",)), [])
+    capacity, _, drives = inventory(directory, status)
     assert capacity.startswith("Capacity: unknown") and drives == "Drives:   none has responded"

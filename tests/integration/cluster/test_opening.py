@@ -50,7 +50,7 @@ def rings(directory):
 
 
 def machines(directory, lost=()):
-    (line,) = machine_lines(policy_status(directory, lost, (), ReconstructionReport()))
+    (line,) = machine_lines(policy_status(directory, lost, (), ReconstructionReport(), {}))
     return line.removeprefix("Machines: ").replace(str(directory.root), "DIR")
 
 

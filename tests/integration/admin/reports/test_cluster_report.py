@@ -173,3 +173,11 @@ def test_the_oldest_verification_is_unknown_while_a_node_is_silent_or_runs_an_ea
     assert (found["age_s"], found["known_age_s"], found["unknown"]) == (None, 5, ["n2", "n3"])
     with pytest.raises(BadFields):
         others(n2=verified("n2", "5"))
+
+
+def test_the_latest_report_about_an_event_target_counts_whichever_node_has_it(directory):
+    def delivering(name, error, reported_s):
+        return {**report(name), "event_targets": [{"target": "hook", "error": error, "reported_s": reported_s}]}
+
+    found = merge_reports(directory, delivering("n1", "", 1), others(n2=delivering("n2", "Connection refused", 2)))
+    assert [each["error"] for each in found["event_targets"]] == ["Connection refused"]

@@ -30,13 +30,14 @@ def test_partitions_that_the_ring_has_elsewhere_are_to_move(directory):
     own = next(device.id for device in load(directory.etc / "object.ring.gz").devices if device.port == port)
     elsewhere = 16 - list(row).count(own)
     assert 0 < elsewhere < 16
-    assert left_to_move(RingAdmin(directory)) == {("n1", "d1"): elsewhere, ("n2", "d1"): 0}
+    admin = RingAdmin(directory)
+    assert left_to_move(admin.servers, admin.rings) == {("n1", "d1"): elsewhere, ("n2", "d1"): 0}
 
 
 def test_of_a_drained_drive_all_are_to_move(directory):
     put_partitions(directory, "n1", "containers", range(16))
     assert objstore("drive", "drain", directory.root, "n1", "d1", "--yes")[0] == 0
-    assert left_to_move(RingAdmin(directory))["n1", "d1"] == 16
+    assert left_to_move(RingAdmin(directory).servers, RingAdmin(directory).rings)["n1", "d1"] == 16
 
 
 def test_the_time_that_is_left_follows_from_what_has_moved():

@@ -10,11 +10,11 @@ from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
 
-from objstore.cli.cluster.status import print_node_status
+from objstore.admin.reports.cluster_report import cluster_report
+from objstore.cli.cluster.status import print_report
 from objstore.cli.terminal import Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.status import collect
-from objstore.cluster.status.report import status_json
 from objstore.config.cluster import load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.http.wsgi.readiness import ReadinessQuestion
@@ -71,8 +71,8 @@ class Site:
 
     def status(self):
         supervisor = {"directory": "DIR", "state": "ready", "processes": []}
-        report, output = self._threads.run(status_json, self.directory, supervisor), io.StringIO()
-        code = print_node_status(lambda: report, Terminal(output, output, {}), False)
+        report, output = self._threads.run(cluster_report, self.directory, supervisor), io.StringIO()
+        code = print_report(report, Terminal(output, output, {}), False)
         return code, report, output.getvalue()
 
 

@@ -40,7 +40,6 @@ def test_a_node_keeps_running_while_the_stop_of_another_restarts_its_daemons(ser
     rows += [("object-server", "n2", "held"), ("daemons", "n2", "held")]
     processes = [{"role": role, "node": node, "state": state} for role, node, state in rows]
     status = Status({"processes": processes}, [], ClusterSnapshot(tuple(ProcessSnapshot(*row) for row in rows)), [])
-    assert (status.totals["nodes_running"], status.totals["nodes"]) == (is_running, 2)
     states = [node["state"] for node in report("/c", status, {}, {})["nodes"]]
     assert states == ["ready" if is_running else "partly ready", "held"]
 

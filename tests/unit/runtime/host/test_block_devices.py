@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from objstore.runtime.host import block_devices
-from objstore.runtime.host.block_devices import DriveHardware, PhysicalDisk, hardware_of
+from objstore.runtime.host.block_devices import DriveHardware, PhysicalDisk, disk_names, hardware_of
 
 SATA = {"dev": b"8:16\n", "device/model": b"WDC WD40EFRX-68N\n", "device/vpd_pg80": b"\0\x80\0\x14     WD-WCC7K1234567"}
 NVME = {"dev": b"259:0\n", "device/model": b"Samsung SSD 980 1TB     \n", "device/serial": b"S649NF0R123456   \n"}
@@ -38,6 +38,13 @@ class Machine:
         (self.root / "proc/mounts").write_text("".join(f"{line} rw 0 0\n" for line in lines))
         self.number = os.makedev(major, minor)
         return hardware_of(self.point / "data", self.root)
+
+    def names(self, source, major, minor, kind="xfs"):
+        self.inspect(source, major, minor)
+        point = str(self.point).replace(" ", "\\040")
+        (self.root / "proc/self").mkdir(exist_ok=True)
+        (self.root / "proc/self/mountinfo").write_text(f"9 1 {major}:{minor} / {point} rw - {kind} {source} rw\n")
+        return disk_names(self.point / "data", self.root)
 
 
 @pytest.fixture
@@ -86,3 +93,29 @@ def test_a_file_system_without_a_block_device_has_only_a_mount_point(machine):
 def test_a_disk_that_has_vanished_under_its_mount_is_an_error(machine):
     with pytest.raises(FileNotFoundError):
         machine.inspect("/dev/sdb1", 8, 17)
+
+
+def test_partitions_volumes_and_subvolumes_have_the_names_of_their_disks(machine):
+    machine.add("sdb", SATA)
+    first, second = (machine.add(f"sdb/sdb{n}", {"dev": b"8:%d\n" % (16 + n), "partition": b"1\n"}) for n in (1, 2))
+    other = machine.add("nvme0n1", NVME)
+    machine.add("dm-0", {"dev": b"253:0\n"}, [second])
+    assert machine.names("/dev/sdb1", 8, 17) == machine.names("/dev/mapper/lv", 253, 0) == {"sdb"}
+    assert machine.names("/dev/sdb1", 0, 51, "btrfs") == machine.names("/dev/sdb1", 0, 52, "btrfs") == {"sdb"}
+    (devices := machine.root / "sys/fs/btrfs/uuid/devices").mkdir(parents=True)
+    for member in first, other:
+        (devices / member.name).symlink_to(member)
+    assert machine.names("/dev/sdb1", 0, 51, "btrfs") == {"sdb", "nvme0n1"}
+
+
+@pytest.mark.parametrize(
+    ("source", "kind", "names"),
+    [
+        ("tank/a", "zfs", {"zfs:tank"}),
+        ("none", "tmpfs", {"tmpfs:0:51"}),
+        ("server:/a", "nfs4", set()),
+        ("overlay", "overlay", set()),
+    ],
+)
+def test_without_a_block_device_only_pools_and_memory_are_known(machine, source, kind, names):
+    assert machine.names(source, 0, 51, kind) == names
