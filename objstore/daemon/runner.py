@@ -24,8 +24,8 @@ an entry under the daemon's name to daemons.recon, which `objstore status` reads
 `state` is "running" during the first pass and during any pass that takes longer than BRIEF_S, and "waiting" otherwise.
 While it is "running", `done` counts the jobs so far and the other values describe the previous pass. `totals` covers
 all passes, including those of earlier processes. If several processes share the pass, each has its own entry, named
-"NAME #0" and so on. A daemon that is suspended adds `resting_until`. A running pass adds `failed`, the time of a recent
-failure.
+"NAME #0" and so on. A daemon that is suspended adds `resting_until`. `lasting` has the LastingFailures
+(failure_history.py), if there are any.
 """
 
 from __future__ import annotations
@@ -47,6 +47,7 @@ from objstore.core.errors import DeviceUnavailable, PowerMismatch
 from objstore.daemon import recon
 from objstore.daemon.activity import NodeActivity
 from objstore.daemon.backlog import Backlog
+from objstore.daemon.failure_history import FailureHistory, PassFailure
 from objstore.daemon.metric_names import job_metrics
 from objstore.daemon.pace import DueTime, Pacer
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, MultiStagePass, Pass, PassJob, PassReport, PassScope
@@ -155,6 +156,7 @@ class Runner(Generic[J]):
         self._pass_count = 0
         self.failed_in_a_row = 0
         self._failed_count = 0
+        self._failures = FailureHistory(clock)
         self._last: PassReport | None = None
         self._is_last_everything = False
         self._totals = Totals()
@@ -211,7 +213,9 @@ class Runner(Generic[J]):
         finally:
             announcing.kill()
         # Work that continues between two passes, such as the copier's, counts for the next one.
-        if (count := self._refusal_count()) > self._refusals_seen:
+        count = self._refusal_count()
+        self._failures.note(PassFailure.REFUSED, has_failed=count > self._refusals_seen)
+        if count > self._refusals_seen:
             _log.error("daemon=%s refusals=%d: peers have refused requests", self.name, count - self._refusals_seen)
             self._refusals_seen = count
             tally.failed()
@@ -352,16 +356,17 @@ class Runner(Generic[J]):
                 if is_allowed:  # Otherwise a large store would run up a debt that outlasts its data.
                     # This measures the whole process, including concurrent work, and so errs on the slow side.
                     self._cpu_pace.charge(self._clock.monotonic(), self._cpu_s() - used_s)
-                self._count(counts, tally)
+                self._count(job, counts, tally)
                 self._totals.add(counts)
                 pace.charge(self._clock.monotonic(), self._units(counts))
             backlog.done(job)
 
-    def _count(self, counts: Counts, tally: _Tally) -> None:
-        """Adds a job to the pass. After a failed pass, status needs to know early whether this one goes better."""
-        is_news = not tally.job_count or (bool(counts.get(FAILURES)) and not tally.failed_s)
+    def _count(self, job: J, counts: Counts, tally: _Tally) -> None:
+        """Adds a job to the pass. A pass can take days, so status learns at once whether failures last."""
+        had_lasting = self._failures.has_lasting
+        self._failures.note(job.key, has_failed=bool(counts.get(FAILURES)))
         tally.add(counts)
-        if self._last is not None and not self._last.is_complete and (is_news or tally.is_progress_due()):
+        if had_lasting != self._failures.has_lasting or (had_lasting and tally.is_progress_due()):
             self._report_progress("running", tally)
 
     def _run_one(self, job: J) -> Counts:
@@ -457,6 +462,9 @@ class Runner(Generic[J]):
         self._is_last_everything = scope.is_everything
         self.failed_in_a_row = self.failed_in_a_row + 1 if has_failed_wholly else 0
         self._failed_count += not report.is_complete
+        self._failures.note(PassFailure.ABORTED, has_failed=has_failed_wholly)
+        self._failures.note(PassFailure.INCOMPLETE, has_failed=not report.is_complete)
+        self._failures.end_pass()
         level = logging.DEBUG if not report.job_count and report.is_complete else logging.INFO
         _log.log(
             level if report.is_complete else logging.WARNING,
@@ -497,7 +505,9 @@ class Runner(Generic[J]):
         if resting_until_s is not None:
             entry["resting_until"] = resting_until_s
         if tally is not None:
-            entry |= {"done": tally.job_count} | ({"failed": tally.failed_s} if tally.failed_s else {})
+            entry |= {"done": tally.job_count}
+        if (lasting := self._failures.lasting()) is not None:
+            entry["lasting"] = lasting._asdict()
         if self._last is not None:
             last = self._last
             entry |= {
@@ -571,13 +581,10 @@ class _Tally:
         self._counts: Counter[str] = Counter()
         self._failed_jobs = 0
         self.job_count = 0
-        self.failed_s = 0.0
 
     def add(self, counts: Counts) -> None:
         self.job_count += 1
         self._counts.update(counts)
-        if counts.get(FAILURES):
-            self.failed_s = self._clock.now().seconds
         self._failed_jobs += bool(counts.get(FAILURES)) and not any(
             count for name, count in counts.items() if name != FAILURES
         )

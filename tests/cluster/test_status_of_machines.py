@@ -65,3 +65,25 @@ def test_the_last_of_four_nodes_reports_the_outage_without_the_coordinator(tmp_p
             assert all(f"Cause: node {machine.name} is unreachable" in text for machine in lost), text
             assert "doctor" not in text and f"{root}: ready" not in text
         until(lambda: last.objstore("ready", root)[0] == 1, "the proxy is not ready")
+
+
+def test_status_stays_ok_while_three_machines_join(tmp_path):
+    def watch():
+        report = json.loads(status(first, "--json"))
+        # A test machine may be nearly full, or miss a deadline.
+        problems.extend(
+            each["text"] for each in report["reasons"] if each["what"] != "near-full" and " within " not in each["text"]
+        )
+        return report
+
+    problems = []
+    with Machines(tmp_path) as machines:
+        first = machines.add()
+        first.request("PUT", "/c")
+        for number in range(60):
+            first.request("PUT", f"/c/{number}", bytes(SIZE))
+        for _ in range(3):
+            machines.add()
+            watch()
+        until(lambda: not watch()["change"], "the change has ended", 10 * PATIENCE_S, 4)
+        assert watch()["machines"]["requests_survive"] and problems == []

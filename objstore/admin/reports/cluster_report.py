@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from itertools import chain
 from operator import itemgetter
 from typing import Any
@@ -14,7 +14,7 @@ from objstore.admin.fan_out import NodeResponses, query_other_nodes
 from objstore.admin.reports.node_report import node_report, reason_to_json
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import DrivePlace
-from objstore.cluster.health.diagnosis import cause_indexes, health_fields, request_impact
+from objstore.cluster.health.diagnosis import RELIEF_STEP, cause_indexes, drive_of, health_fields, request_impact
 from objstore.cluster.health.rules import (
     STATE_UNKNOWN,
     ClusterHealth,
@@ -30,7 +30,7 @@ from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.state.change_steps import steps_of
 from objstore.cluster.state.members import NODES_MAX
 from objstore.cluster.state.members import read as read_members
-from objstore.cluster.status.changes import change_row
+from objstore.cluster.status.changes import change_row, local_change
 from objstore.cluster.status.collect import available_replica_counts, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.disks import disks_in, shared_disk_rows
@@ -39,6 +39,7 @@ from objstore.cluster.status.policies import configured_policies, fragment_probl
 from objstore.cluster.status.progress import FillProgress, progress_of, progress_rows
 from objstore.cluster.status.report import cluster_status
 from objstore.cluster.status.site import site_summary
+from objstore.cluster.status.transfers import backfill_risks, is_planned_backfill
 from objstore.cluster.status.verification import VerificationSummary, combined_verification, verification_in
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.errors import ConfigError
@@ -122,6 +123,11 @@ def merge_reports(
         for name, problem in others.problems.items()
         if not any(finding.reason.what == "unknown" and finding.reason.node == name for finding in found)
     ]
+    if is_planned_backfill(stale, _added_replicas(directory, reports)):
+        found = [finding for finding in found if finding.reason.what != _BACKFILL]
+    elif stale:
+        risks = backfill_risks(load_rings_in(directory.etc), configured_policies(directory), lost, stale)
+        found += [_finding_here(reason, directory) for reason in risks]
     found.sort(key=lambda finding: finding.reason.severity is not ClusterHealth.DATA_AT_RISK)
     down = {finding.reason.node for finding in found if finding.reason.what == "unreachable"}
     unresponsive = [
@@ -129,6 +135,9 @@ def merge_reports(
         for name, problem in others.problems.items()
     ]
     nodes = [node.plain() for report in (here, *others.good.values()) for node in report.objects("nodes", NODES_MAX)]
+    if mine.get("is_moving_data"):
+        giving = {(node["name"], drive["name"]) for node in nodes for drive in node["drives"] if drive["leaving"]}
+        found = [_unless_relieved(finding, giving) for finding in found]
     reasons = [finding.reason for finding in found]
     writable = _missing_copies(directory, lost | read_only, stale) if read_only else ()
     # A node of an earlier release does not list its full drives, but has been probed unless the cluster is large.
@@ -173,6 +182,21 @@ def merge_reports(
         "verification": _verification(directory, here, others).to_json(),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }
+
+
+def _added_replicas(directory: ClusterDirectory, reports: Sequence[Fields]) -> int:
+    """Only the coordinator is sure to know of a step whose rings a node has. It may have begun since `reports[0]`."""
+    changes = [steps_of(report.plain().get("ring_change")) for report in reports]
+    latest = local_change(directory)
+    return max(each.added_replicas for each in (*changes, *([latest.steps] if latest else [])))
+
+
+def _unless_relieved(finding: _Finding, giving: Collection[tuple[str, str]]) -> _Finding:
+    """Replaces the advice to add drives for a full drive whose data is already moving to others."""
+    reason = finding.reason
+    if reason.what not in ("full", "near-full") or (reason.node, drive_of(reason)) not in giving:
+        return finding
+    return _Finding(replace(reason, text=f"{reason.text.rpartition('; ')[0]}; its data is moving"), RELIEF_STEP)
 
 
 def _unreported(node: str, problem: str) -> HealthProblem:

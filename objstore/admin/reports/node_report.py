@@ -6,6 +6,7 @@ The agent sends this report to other nodes, and cluster_report.py merges it with
 from __future__ import annotations
 
 import contextlib
+import time
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -33,6 +34,8 @@ from objstore.runtime.process import control
 MOVES_S = 1.0
 """The deadline for listing the partitions of all drives, so that a stalled drive does not block the rest of the
 report."""
+_REMOVAL_S = 600.0
+"""The time after the last step in which the replicators remove the data that has moved."""
 
 
 def peer_report(directory: ClusterDirectory) -> dict[str, Any]:
@@ -51,6 +54,7 @@ def node_report(directory: ClusterDirectory, status: Status) -> dict[str, Any]:
 
     lost, lost_elsewhere, read_only, has_proxy, largest_upload_bytes, coordinator, late: The fields of ClusterSnapshot.
     ring_change, is_reloading: The arguments of change_row().
+    is_moving_data: Whether drives give up data by plan, as they do until shortly after a change.
     drives_silent: The number of drives that did not respond.
     disks: ClusterSnapshot.hardware.
     stale: The replicas that are not in sync.
@@ -120,6 +124,7 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
         "largest_upload_bytes": status.facts.largest_upload_bytes,
         "coordinator": status.facts.coordinator,
         "ring_change": change and {**change.steps._asdict(), "is_paused": change.is_paused},
+        "is_moving_data": _is_moving_data(status),
         "is_reloading": any(process.is_replacement for process in status.facts.processes),
         "drives_silent": sum("/" in name for name in status.facts.uninspected),
         "late": sorted(status.facts.late),
@@ -131,6 +136,10 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
         "reconstruction": status.facts.reconstruction.to_json(),
         "verification": local_verification(status.facts).to_json(),
     }
+
+
+def _is_moving_data(status: Status) -> bool:
+    return status.facts.change is not None or time.time() < status.facts.rings_loaded_s + _REMOVAL_S
 
 
 def _places(places: Iterable[DrivePlace]) -> list[dict[str, Any]]:

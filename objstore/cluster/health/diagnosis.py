@@ -80,6 +80,8 @@ STEPS = {
 A fix may discard data only if it states the condition under which that is safe, because a drive that is unmounted or a
 node that is down looks the same as a lost one. tests/cluster/test_advice.py executes every command.
 """
+RELIEF_STEP = "Wait. Data is moving from this drive to others, and its space returns after the move."
+"""The fix that replaces the addition of a drive while a change is relieving the full one."""
 DRIVE_STEPS = {
     " is missing": "Mount the drive again. If a new drive is at its place, or the link to it was lost: "
     "objstore drive replace --cluster {directory} {node} {drive}",
@@ -137,14 +139,18 @@ class RequestImpact:
 
 def step_for(problem: HealthProblem, directory: str) -> str:
     """Returns the suggested fix with its command's arguments, or "" for a kind that this release does not know."""
-    # The text is the only place in which reports, also those of other releases, name the drive.
-    prefix = f"drive {problem.node}/"
-    drive = problem.text.removeprefix(prefix).partition(" is ")[0] if problem.text.startswith(prefix) else "DRIVE"
     special = PHRASE_STEPS.get(problem.what, {}).items()
     fitting = (each for phrase, each in special if phrase.format(node=problem.node) in problem.text)
     step = next(fitting, STEPS.get(problem.what, ""))
+    drive = shlex.quote(drive_of(problem) or "DRIVE")
     policy = shlex.quote(problem.text.rpartition("--policy ")[2])
-    return step.format(directory=shlex.quote(directory), node=problem.node, drive=shlex.quote(drive), policy=policy)
+    return step.format(directory=shlex.quote(directory), node=problem.node, drive=drive, policy=policy)
+
+
+def drive_of(problem: HealthProblem) -> str:
+    """Returns the name of the affected drive, which only the text has, or "" if the problem concerns no drive."""
+    prefix = f"drive {problem.node}/"
+    return problem.text.removeprefix(prefix).partition(" is ")[0] if problem.text.startswith(prefix) else ""
 
 
 def cause_indexes(problems: Sequence[HealthProblem]) -> list[int]:

@@ -25,6 +25,7 @@ from objstore.runtime.disk.damage_census import marked_hashes
 from objstore.runtime.disk.devices import is_mounted, lacks_inodes
 from objstore.runtime.disk.drive_layout import DIRECTORY as LAYOUT
 from objstore.storage.drive import DriveDirectories
+from objstore.storage.inspection import occupied_space
 from objstore.storage.quarantine import quarantined
 
 PENDING_COUNTED = 20_000
@@ -49,7 +50,7 @@ def inspect_drive(node: str, path: Path, mount_check: bool, *, may_estimate: boo
         if problem := layout_problem(path):
             return DriveSnapshot(node, path.name, f"unreadable: {problem}")
     except OSError as error:
-        return DriveSnapshot(node, path.name, f"unreadable: {error.strerror}")
+        return DriveSnapshot(node, path.name, f"unreadable: {error.strerror or error}")
     return DriveSnapshot(
         node,
         path.name,
@@ -129,7 +130,18 @@ def _pending_names(device: Path) -> Iterator[str]:
 def _partitions(device: Path, may_estimate: bool) -> int:
     """Counts the partitions of accounts, containers and the objects of every policy."""
     return sum(
-        partition_count(device / top, may_estimate=may_estimate)
+        _partitions_in(device / top, may_estimate)
         for top in os.listdir(device)
         if top in ("accounts", "containers", "objects") or top.startswith("objects-")
     )
+
+
+def _partitions_in(top: Path, may_estimate: bool) -> int:
+    try:
+        return partition_count(top, may_estimate=may_estimate)
+    except BlockingIOError:
+        # After a power failure, the packed log cannot be listed until a server has used it, which recovers it.
+        if not may_estimate:
+            raise
+        occupied_space(top, ())  # This raises OSError for a log that no recovery can read.
+        return 1

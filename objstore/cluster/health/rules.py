@@ -13,6 +13,7 @@ An outage outranks all three. diagnosis.py derives it from the replicas that req
 from __future__ import annotations
 
 import enum
+import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -28,6 +29,7 @@ from objstore.core.names import quoted
 from objstore.core.policy import ErasureScheme
 from objstore.daemon.audit_record import Verification
 from objstore.daemon.event_backlogs import EventBacklog
+from objstore.daemon.failure_history import LastingFailures
 from objstore.daemon.reconstruction_report import ReconstructionReport
 from objstore.daemon.replication_lags import ReplicationLag
 from objstore.daemon.sharding_reports import ShardingReport
@@ -59,7 +61,9 @@ OVERDUE_MIN_S = 60.0
 BACK_OFF_MAX_S = 600.0
 """The longest back-off of a daemon whose pass failed completely, as in daemon/runner.py."""
 AUDIT_FAILURE_SHOWN_S = 3600.0
-"""An audit's pass can take days, so a failure in it is reported for this long, and not until the next pass ends."""
+"""An audit's pass can take days, so a lasting failure is reported for this long, and not until the next pass ends."""
+CATCH_UP_S = 3600.0
+"""The time after a start in which replication may finish the pass that has become due while the node was off."""
 PARTITIONS_COUNTED = 1 << 18
 """In a ring with more partitions than this, only every n-th is counted, so that counting takes well under a second."""
 
@@ -107,7 +111,7 @@ class DaemonSnapshot:
     is_current: Whether the process that wrote the report is still running.
     handoffs: The number of handoff partitions that its last pass found and did not remove.
     resting_until_s: The time until which it is suspended if the cluster stays idle, or 0.
-    done, failed_s: The finished jobs of the pass that is running, and the time of a recent failure in it, or 0.
+    lasting: The failures that later passes have not overcome, if there are any.
     """
 
     node: str
@@ -117,12 +121,10 @@ class DaemonSnapshot:
     elapsed_s: float | None
     interval_s: float
     is_complete: bool
-    failures: int
     is_current: bool = True
     handoffs: int = 0
     resting_until_s: float = 0.0
-    done: int = 0
-    failed_s: float = 0.0
+    lasting: LastingFailures | None = None
 
 
 class RingChange(NamedTuple):
@@ -146,7 +148,7 @@ class DriveSnapshot:
 
     problem: Why the drive cannot be used, or "" if it can. With a problem, the measurements keep their defaults.
     size, avail: Its total and available bytes.
-    partitions: The number of partition directories of all kinds.
+    partitions: The number of partitions of all kinds. A packed log that awaits recovery counts as one.
     pending: The number of async pendings, counted up to a bound. `is_bound_reached` is true if there are more.
     pending_oldest_s: The time at which the oldest async pending was written.
     is_drained: Whether the drive has no weight in any ring.
@@ -289,6 +291,7 @@ class ClusterSnapshot:
     coordinator: The name of the ring coordinator if it is another machine, or else "".
     rings_loaded_s: The time from which all nodes should have used the current rings.
     hardware: The disks below the drives that have responded to their probes.
+    started_s: The time at which this machine's supervisor started. Work cannot be late for the time before that.
     """
 
     processes: tuple[ProcessSnapshot, ...] = ()
@@ -316,6 +319,7 @@ class ClusterSnapshot:
     change: RingChange | None = None
     rings_loaded_s: float = 0.0
     hardware: tuple[ProbedDisks, ...] = ()
+    started_s: float = 0.0
 
     @property
     def unreachable(self) -> set[str]:
@@ -349,11 +353,11 @@ def health_problems(facts: ClusterSnapshot, now_s: float) -> list[HealthProblem]
         *(_degraded("wrong-server", node, text) for node, text in facts.wrong_servers),
         *_process_problems(facts.processes),
         *(_degraded(*failure) for failure in facts.probe_failures),
-        *(reason for disk in facts.disks for reason in _drive_problems(disk, now_s)),
+        *(reason for disk in facts.disks for reason in _drive_problems(disk, now_s, facts.started_s)),
         # A drive that a change has added is empty at first. One that has lost its data is also backfilling.
         *(_empty_drive_problems(facts.disks) if facts.change is None else ()),
         *(reason for daemon in facts.daemons if (reason := _daemon_problem(daemon, now_s, facts)) is not None),
-        *(reason for last in facts.replication if (reason := _replication_problem(last, now_s)) is not None),
+        *filter(None, (_replication_problem(last, now_s, facts.started_s) for last in facts.replication)),
         *(_backfill_problem(node, f"node {node}") for node, count in facts.stale_partitions.items() if count),
         *_reclaim_problems(facts, now_s),
         *_ring_problems(facts.digests or {}),
@@ -392,20 +396,20 @@ def damaged_file_problem(node: str, text: str) -> HealthProblem:
     return _degraded("damaged-file", node, text)
 
 
-def event_problem(node: str, queue: EventBacklog, now_s: float) -> HealthProblem | None:
+def event_problem(node: str, queue: EventBacklog, now_s: float, started_s: float = 0.0) -> HealthProblem | None:
     """Returns the problem with the backlog of an event target, to which this node delivers."""
     age_s = 0.0 if queue.oldest_s is None else now_s - queue.oldest_s
     is_full = queue.backlog >= queue.limit
-    if not is_full and age_s <= EVENT_AGE_MAX_S:
+    if not is_full and min(age_s, now_s - started_s) <= EVENT_AGE_MAX_S:
         return None
     text = f"the event target {queue.target} has a {'full ' if is_full else ''}backlog of {queue.backlog}"
     text += f"; the oldest event has waited {duration(age_s)}" + (f" ({queue.error})" if queue.error else "")
     return _degraded("events", node, text)
 
 
-def lag_problem(node: str, lag: ReplicationLag) -> HealthProblem | None:
+def lag_problem(node: str, lag: ReplicationLag, uptime_s: float = math.inf) -> HealthProblem | None:
     """Returns the problem with a destination of a replicated bucket, about which this node reports."""
-    found = [f"is {duration(lag.behind_s)} behind"] if lag.behind_s > BUCKET_LAG_MAX_S else []
+    found = [f"is {duration(lag.behind_s)} behind"] if min(lag.behind_s, uptime_s) > BUCKET_LAG_MAX_S else []
     found += [f"has failed for {lag.failed_count} of its changes"] if lag.failed_count else []
     text = f"the replication of {quoted(short_account(lag.bucket))} to {quoted(lag.destination)} {' and '.join(found)}"
     return (
@@ -490,7 +494,7 @@ def _process_problems(processes: Iterable[ProcessSnapshot]) -> Iterator[HealthPr
                 yield _degraded("process", node, f"{process_title(role)}{_at(node)} is {how}{part}; see objstore logs")
 
 
-def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem]:
+def _drive_problems(disk: DriveSnapshot, now_s: float, started_s: float) -> Iterator[HealthProblem]:
     where = f"drive {disk.node}/{disk.device}"
     if disk.problem:
         yield _degraded("disk", disk.node, f"{where} is {disk.problem}")
@@ -515,7 +519,7 @@ def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem
         yield _degraded("unverified", disk.node, f"{where} {how}, and is overdue by {duration(-left_s)}")
     oldest = disk.pending_oldest_s
     age_s = 0.0 if oldest is None else now_s - oldest
-    if age_s > PENDING_AGE_MAX_S or disk.pending > PENDING_COUNT_MAX:
+    if min(age_s, now_s - started_s) > PENDING_AGE_MAX_S or disk.pending > PENDING_COUNT_MAX:
         least = "at least " if disk.is_bound_reached else ""
         yield _degraded(
             "async-pending",
@@ -557,29 +561,30 @@ def _daemon_problem(daemon: DaemonSnapshot, now_s: float, facts: ClusterSnapshot
     name = daemon.name.partition(" #")[0]
     if name.endswith(("-replicator", "-reconstructor")) and daemon.started_s < facts.rings_loaded_s:
         return None  # The nodes had different rings during that pass.
-    # A drive may since have been taken into use in place of a failed one.
-    labelled_s = max((disk.labelled_s or 0.0 for disk in facts.disks), default=0.0)
-    if name.endswith("-auditor") and daemon.state == "running" and daemon.done:
-        # The running pass repeats what the last one has missed. Data that it misses too is reported as unverified.
-        if daemon.failed_s > max(labelled_s, now_s - AUDIT_FAILURE_SHOWN_S) and not daemon.is_complete:
-            return _degraded(
-                "pass-failed", daemon.node, f"{where}: the last pass did not complete, and this one fails too"
-            )
-    elif not daemon.is_complete and daemon.started_s >= labelled_s:
-        cause = _count(daemon.failures, "failure") if daemon.failures else "it was interrupted"
-        return _degraded("pass-failed", daemon.node, f"{where}: the last pass did not complete ({cause})")
-    if daemon.handoffs and facts.change is None:
+    if (lasting := daemon.lasting) is not None:
+        # A drive may since have been taken into use in place of a failed one.
+        since_s = max((disk.labelled_s or 0.0 for disk in facts.disks), default=0.0)
+        if name.endswith("-auditor") and daemon.state == "running":
+            # The running pass repeats what the last one has missed. Data that it misses too is reported as unverified.
+            since_s = max(since_s, now_s - AUDIT_FAILURE_SHOWN_S)
+        if lasting.last_s >= since_s:
+            failing = f"its passes have kept failing for {duration(max(0.0, lasting.last_s - lasting.first_s))}"
+            cause = "another server has refused its requests" if lasting.is_refused else failing
+            return _degraded("pass-failed", daemon.node, f"{where}: {cause}")
+    # The data that a failed job has left behind is part of that failure.
+    if daemon.handoffs and daemon.is_complete and facts.change is None:
         return _degraded("handoffs", daemon.node, f"{where}: the last pass left some data on temporary drives")
     return None
 
 
-def _replication_problem(fact: ReplicationSnapshot, now_s: float) -> HealthProblem | None:
+def _replication_problem(fact: ReplicationSnapshot, now_s: float, started_s: float) -> HealthProblem | None:
     age_s = now_s - fact.last_s
     text = f"the replication of {ring_content(fact.kind)} on {fact.node} finished its last pass {duration(age_s)} ago"
     if age_s > RECLAIM_AGE_S:
         text += "; no node reclaims deletions until it succeeds"
         return HealthProblem(ClusterHealth.DATA_AT_RISK, "replication", fact.node, text)
-    return _degraded("replication", fact.node, text) if age_s > REPLICATION_AGE_MAX_S else None
+    is_late = age_s > REPLICATION_AGE_MAX_S and now_s - started_s > CATCH_UP_S
+    return _degraded("replication", fact.node, text) if is_late else None
 
 
 def _reclaim_problems(facts: ClusterSnapshot, now_s: float) -> Iterator[HealthProblem]:

@@ -91,7 +91,7 @@ class LocalStepScheduler:
     def _is_in_progress(self) -> bool:
         """Returns whether a change is in progress. Usually none is, and only the manifest is read."""
         manifest = read_manifest(self._directory.etc, self._fs)
-        return manifest is not None and (manifest.has_more or manifest.is_moving or manifest.is_growing)
+        return manifest is not None and manifest.change is not None
 
     def _view(self) -> tuple[ClusterView, frozenset[Address]]:
         """Returns the state of the local nodes and the addresses of their servers."""

@@ -173,7 +173,8 @@ class RingStore:
         draft = self.etc / _NEXT
         self._remove(draft)
         self._fs.make_directories(str(draft))
-        is_moving = is_growing = False
+        is_moving = is_growing = has_lost_drive = False
+        added = 0
         for name in sorted({*builders, *self.ring_names()}):
             ring = before = self._usable_ring(name)
             if name in builders:
@@ -182,6 +183,8 @@ class RingStore:
             if ring is None:
                 continue
             if before is not None:
+                added = max(added, len(ring.primaries(0)) - len(before.primaries(0)))
+                has_lost_drive = has_lost_drive or _lacks_data_of(before, ring)
                 ring = ring.with_moves(moves_between(before, ring, {} if name in arrived else before.moves))
             if name in builders or (before is not None and ring.moves != before.moves):
                 self._write(draft, name, ring)
@@ -190,8 +193,10 @@ class RingStore:
         digests = {path.name: digest_of(path.read_bytes()) for path in draft.iterdir()}
         rings = {name: digest for name, digest in digests.items() if is_ring_name(name)}
         made = {name: digest for name, digest in digests.items() if name not in rings}
+        unfilled = 0 if arrived else manifest.steps.added_replicas
         new = replace(
             manifest,
+            steps=manifest.steps._replace(added_replicas=0 if has_lost_drive else unfilled + added),
             version=manifest.version + 1,
             rings={**manifest.rings, **rings},
             builders={**manifest.builders, **made},
@@ -287,3 +292,10 @@ def _signature(path: Path) -> tuple[int, ...] | None:
     except FileNotFoundError:
         return None
     return status.st_mtime_ns, status.st_size, status.st_ino
+
+
+def _lacks_data_of(before: Ring, after: Ring) -> bool:
+    """Returns whether a drive that had partitions has been removed."""
+    kept = {device.id for device in after.devices if device is not None}
+    removed = {device.id for device in before.devices if device is not None} - kept
+    return bool(removed) and not all(map(removed.isdisjoint, before.rows))

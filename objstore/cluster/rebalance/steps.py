@@ -168,18 +168,19 @@ class StepScheduler:
                 _log.info("the drives have finished a state; applied the next step of raising the partition power")
             return has_advanced
         is_due = self._is_step_due(manifest)
-        if not (is_due or manifest.is_moving) or not self._has_converged(manifest, facts, known):
+        is_copying = manifest.is_moving or manifest.steps.added_replicas > 0
+        if not (is_due or is_copying) or not self._has_converged(manifest, facts, known):
             return False
         try:
             if is_due and not (manifest.frees_space and manifest.is_moving) and self._step(manifest):
                 return True
-            if not manifest.is_moving or not self._coordinator.end_moves(manifest.version):
+            if not is_copying or not self._coordinator.end_moves(manifest.version):
                 return False
         except VersionConflict:  # The rings have just changed. The next round checks again.
             return False
         if self._refused[0] == manifest.version:
             self._refused = manifest.version + 1, self._refused[1]  # The same step would be refused again.
-        _log.info("every moved replica is in sync: the old replicas leave their quorums")
+        _log.info("every new replica is in sync, so any old ones leave their quorums")
         return True
 
     def _step(self, manifest: RingManifest) -> bool:

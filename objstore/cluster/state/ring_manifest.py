@@ -63,7 +63,7 @@ class RingManifest:
     @property
     def change(self) -> ChangeSteps | None:
         """The steps of the change that is in progress, or None if there is none."""
-        if self.has_more or self.is_moving:
+        if self.has_more or self.is_moving or self.steps.added_replicas:
             return self.steps
         return ChangeSteps() if self.is_growing else None
 
@@ -75,7 +75,11 @@ class RingManifest:
         }
         value |= {name: True for name in _FLAGS if getattr(self, name)}
         value |= {"replicas": dict(self.replicas)} if self.replicas else {}
-        value |= {"steps": self.steps._asdict()} if self.change and self.change.step_count else {}
+        value |= (
+            {"steps": self.steps._asdict()}
+            if self.change and (self.change.step_count or self.change.added_replicas)
+            else {}
+        )
         return json.dumps(value, indent=1, sort_keys=True).encode() + b"\n"
 
 

@@ -20,7 +20,7 @@ _LEFT_MIN_S = 60
 
 
 def local_change(directory: ClusterDirectory) -> RingChange | None:
-    """Returns the change of a single-machine cluster. Other clusters have it from the coordinator's view."""
+    """Returns the change if this machine changes the rings. Other nodes have it from the coordinator's view."""
     try:
         manifest = read_manifest(directory.etc, Fs())
     except InvalidManifest, OSError:

@@ -61,6 +61,7 @@ from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
 from objstore.daemon import recon
+from objstore.daemon.failure_history import LastingFailures
 from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.http.client.peer_identity import NEXT_STEP
 from objstore.ring.formats.ring_file import RingFileError, load_shared
@@ -73,8 +74,8 @@ from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.wake_stamps import AWAKE_S
 from objstore.runtime.net.listen import Address, format_address
 
-DEADLINE_S = 1.5
-"""Deadline for the inspection of all local nodes together."""
+DEADLINE_S = 3.0
+"""Deadline for the inspection of all local nodes together. Drives that are being rebalanced need a part of it."""
 DRIVE_PROBE_S = 2.0
 """A drive whose server takes longer to respond is unavailable, as for a proxy's readiness check."""
 PROBE_S = 0.8
@@ -204,7 +205,7 @@ def gather(
         frozenset(names.get(at, at[0]) for (at, _), each in late.items() if each.access is DriveAccess.UNREACHABLE),
         min(largest.values(), default=None),
         "" if coordinator in directory.node_names() else coordinator,
-        (elsewhere.change if coordinator else local_change(directory)) or _moving(own_rings),
+        local_change(directory) or elsewhere.change or _moving(own_rings),
         _last_change_s(directory.etc) + RINGS_LOADED_S,
         tuple(hardware),
     )
@@ -368,13 +369,18 @@ def daemon_snapshot(row: Mapping[str, Any], alive: Iterable[object]) -> DaemonSn
         _number(row.get("elapsed")),
         _number(row.get("interval")) or 0.0,
         bool(row.get("is_complete", True)),
-        int(_number(row.get("failures")) or 0),
         row.get("pid") in set(alive),
         int(max(0.0, (_number(counts.get("handoffs")) or 0) - (_number(counts.get("partitions_removed")) or 0))),
         _number(row.get("resting_until")) or 0.0,
-        int(_number(row.get("done")) or 0),
-        _number(row.get("failed")) or 0.0,
+        _lasting(row.get("lasting")),
     )
+
+
+def _lasting(entry: object) -> LastingFailures | None:
+    if not isinstance(entry, dict):
+        return None
+    first_s, last_s = (_number(entry.get(name)) or 0.0 for name in ("first_s", "last_s"))
+    return LastingFailures(first_s, last_s, entry.get("is_refused") is True)
 
 
 def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_deadline_s: float) -> _NodeInspection:

@@ -20,7 +20,7 @@ from objstore.runtime.net.listen import Address, format_address
 from objstore.wire.consistency.times import AVAILABLE, CONSISTENCY, STRONG
 
 PROBE_TIMEOUT_S = 0.4
-"""The share of status's two seconds that these queries may take."""
+"""Status must stay quick if a server does not respond."""
 _NAMED_AT_MOST = 5
 _MEANINGS = {
     STRONG: "strong: every read sees every acknowledged write",

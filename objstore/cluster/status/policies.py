@@ -167,7 +167,7 @@ def policy_rows(
             drives = database_tolerance(slots, has_erasure_coding=policies.has_erasure_coding, is_strong=is_strong)
         else:
             drives = object_tolerance(slots, policy.erasure, is_strong=is_strong)
-        stale_drives = _by_partition(stale, name)
+        stale_drives = stale_by_partition(stale, name)
         in_sync = drives.after(slots - fewest_available(ring, gone, stale_drives))
         serving = drives.after(slots - fewest_serving(name, ring, gone, stale))
         drives = weakest([serving, FailureCounts(*(max(count, 0) for count in in_sync))])
@@ -204,12 +204,13 @@ def fewest_serving(name: str, ring: Ring, gone: Set[int], stale: Collection[Stal
     Stale replicas count once all members of their partition have responded (consistency/read_quorum.py). They therefore
     use up the tolerance, but make requests fail only together with an unavailable member.
     """
-    by_partition = _by_partition(stale, name).items()
+    by_partition = stale_by_partition(stale, name).items()
     uncounted = {each: ids for each, ids in by_partition if not gone.isdisjoint(_member_ids(ring, each))}
     return fewest_available(ring, gone, uncounted)
 
 
-def _by_partition(stale: Collection[StaleReplicas], ring: str) -> dict[int, set[int]]:
+def stale_by_partition(stale: Collection[StaleReplicas], ring: str) -> dict[int, set[int]]:
+    """Returns the IDs of a ring's stale drives for each partition that has any."""
     found: dict[int, set[int]] = {}
     for each in stale:
         for partition in each.partitions if each.ring == ring else ():

@@ -96,7 +96,7 @@ def progress_lines(report: Mapping[str, Any]) -> Iterator[str]:
     for row in report.get("progress", ()):
         drives = ", ".join(row["drives"]) if len(row["drives"]) <= _DRIVES_NAMED else f"{len(row['drives'])} drives"
         # The line of the change has the time for all steps, and a second one would contradict it.
-        shown = {**row, "left_s": None} if (report.get("change") or {}).get("left_s") is not None else row
+        shown = {**row, "left_s": None} if report.get("change") else row
         yield f"{row['kind'].capitalize() + ':':9} {drives}: {progress_text(shown)}"
 
 

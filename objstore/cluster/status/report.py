@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, TypeVar
@@ -112,20 +112,22 @@ def cluster_status(
     It raises nothing. Anything that cannot be determined is reported as a health problem. `is_local` leaves out
     the other machines.
     """
-    daemons = daemon_rows(directory)
+    daemons, started_s = daemon_rows(directory), supervisor.get("started_s", 0.0)
+    # After a reboot, a new daemon often has the pid of the one whose report it has yet to replace.
+    current = [row for row in daemons if not isinstance(row.get("started"), float) or row["started"] >= started_s]
     own_name = "".join(directory.node_names()[:1]) if presence.exists(directory.members_file) else ""
     with ThreadPoolExecutor(1) as pool:
         certificates = pool.submit(lambda: list(_certificate_problems(directory, supervisor, own_name)))
         facts = gather(
-            directory, supervisor["processes"], daemons, is_local=is_local, probed="local" if is_local else probed
+            directory, supervisor["processes"], current, is_local=is_local, probed="local" if is_local else probed
         )
-    now_s = time.time()
+    facts, now_s = replace(facts, started_s=started_s), time.time()
     events = _latest_reports(directory, partial(event_backlogs, now_s=now_s), lambda queue: queue.target)
     lags = _latest_reports(
         directory, partial(replication_lags, now_s=now_s), lambda lag: lag.bucket + " " + lag.destination
     )
     sharding = _latest_reports(directory, partial(sharding_reports, now_s=now_s), lambda report: report.bucket)
-    late = [problem for node, queue in events if (problem := event_problem(node, queue, now_s)) is not None]
+    late = [problem for node, queue in events if (problem := event_problem(node, queue, now_s, started_s)) is not None]
     configs = dict(sorted({**facts.others.configs, own_name: local_summary(directory)}.items()))
     reasons = [
         *health_problems(facts, now_s),
@@ -135,7 +137,7 @@ def cluster_status(
         *certificates.result(),
         *late,
         *site_problems(site_summary(directory)),
-        *filter(None, (lag_problem(node, lag) for node, lag in lags)),
+        *filter(None, (lag_problem(node, lag, now_s - started_s) for node, lag in lags)),
         *filter(None, (sharding_problem(node, report) for node, report in sharding)),
         *(config_problem(node, text) for node, text in config_problems(configs)),
         *(damaged_file_problem(own_name, each.describe(directory.etc)) for each in damaged_files(directory.etc)),

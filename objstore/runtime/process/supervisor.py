@@ -146,6 +146,7 @@ class Supervisor:
         on_ready: Callable[[], None] = lambda: None,
         on_fork: Callable[[Program], None] = lambda program: None,
     ) -> None:
+        self._started_s = time.monotonic()
         self._plan = plan
         self._options = options
         self._say = say
@@ -597,7 +598,7 @@ class Supervisor:
             if not (program.node in child.left_out and child.state == "draining")
         ]
         status = {"ok": True, "directory": self._options.title, "state": self._state(), "processes": rows}
-        status["release"] = __version__
+        status |= {"release": __version__, "started_s": time.time() - (time.monotonic() - self._started_s)}
         return status | ({"reload_refusal": self._reload_refusal} if self._reload_refusal else {})
 
     def _state(self) -> str:

@@ -7,6 +7,7 @@ import sys
 import threading
 import time
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -30,7 +31,7 @@ from objstore.cluster.health.rules import (
 )
 from objstore.cluster.status import collect
 from objstore.cluster.status.collect import daemon_snapshot, gather
-from objstore.cluster.status.report import Status
+from objstore.cluster.status.report import Status, cluster_status
 from objstore.consistency.sync_state import SyncState, SyncStateStore, mark_stale
 from objstore.daemon import recon
 from objstore.ring.identity import drive_label
@@ -38,6 +39,8 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import wake_stamps
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.drive import DriveDirectories
+from objstore.storage.packed.head import HEAD
 from tests.support.cluster import objstore, until
 
 NOW_S = 1_800_000_000.0
@@ -205,7 +208,7 @@ def test_looking_loads_no_code_of_servers_and_no_hub(directory):
 )
 def test_an_entry_of_another_version_is_taken_as_far_as_it_goes(row):
     fact = daemon_snapshot({"node": "n1", "daemon": "x", **row}, {1})
-    assert (fact.started_s, fact.failures, fact.is_current) == (None, 0, False)
+    assert (fact.started_s, fact.lasting, fact.is_current) == (None, None, False)
 
 
 def test_handoffs_that_stayed_are_counted():
@@ -326,12 +329,14 @@ def test_the_own_drives_of_an_unused_policy_are_not_suspected_of_a_wrong_mount(d
 
 
 def test_a_failed_pass_from_before_a_drive_was_replaced_is_not_reported(directory):
-    failed = {"pid": 1, "node": "n1", "daemon": "object-auditor", "state": "running", "is_complete": False}
+    failed = {"pid": 1, "node": "n1", "daemon": "object-auditor", "is_complete": False}
     labels = directory.nodes / "n2" / "d1" / drive_label.DIRECTORY
     labels.mkdir(exist_ok=True)
     replaced_s = max(path.stat().st_mtime for path in directory.nodes.glob(f"*/d1/{labels.name}"))
     for started_s, expected in (replaced_s - 60, set()), (replaced_s + 60, {"pass-failed"}):
-        assert whats(gathered(directory, daemons=[failed | {"started": started_s, "elapsed": 1}])) == expected
+        times = {"started": started_s, "elapsed": 1, "lasting": {"first_s": started_s - 30, "last_s": started_s}}
+        facts = gathered(directory, daemons=[failed | times | {"state": "waiting", "resting_until": NOW_S}])
+        assert whats(facts) == expected
 
 
 @pytest.mark.parametrize(
@@ -377,3 +382,23 @@ def test_drives_that_have_not_responded_have_no_capacity_of_zero(directory):
     status = Status({"processes": processes()}, [], ClusterSnapshot(uninspected=("n1",)), [])
     capacity, _, drives = inventory(directory, status)
     assert capacity.startswith("Capacity: unknown") and drives == "Drives:   none has responded"
+
+
+def test_a_log_that_awaits_recovery_after_a_power_cut_is_no_failed_drive(directory):
+    """The head of a log is seldom synced, so a new store's can be empty."""
+    for partition in range(EMPTY_BESIDE):
+        (directory.nodes / "n1/d1/objects" / str(partition)).mkdir(parents=True)
+    log = Path(DriveDirectories(str(directory.nodes / "n2/d1")).packed(0))
+    log.mkdir(parents=True)
+    (log / HEAD).touch()
+    found = [each.text for each in health_problems(gathered(directory), NOW_S) if each.node == "n2"]
+    assert not [text for text in found if "unreadable" in text or "empty" in text]
+
+
+@pytest.mark.parametrize(("uptime_s", "expected"), [(5, []), (9999, ["overdue"])])
+def test_a_report_from_before_a_reboot_is_ignored_although_its_pid_is_in_use(directory, uptime_s, expected):
+    entry = {"pid": 1, "state": "waiting", "started": time.time() - 7200, "elapsed": 1.0, "interval": 30}
+    directory.cache("n1").mkdir(parents=True, exist_ok=True)
+    recon.merge(recon.recon_file(directory.cache("n1"), recon.DAEMONS), {"object-updater": entry})
+    status = cluster_status(directory, {"processes": processes(), "started_s": time.time() - uptime_s}, probed="none")
+    assert [each.what for each in status.reasons if each.what == "overdue"] == expected

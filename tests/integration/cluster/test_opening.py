@@ -71,8 +71,11 @@ def take_steps(directory):
             for partition in range(ring.partition_count):
                 old, new = ({each.id for each in one.primaries(partition)} for one in (before[name], ring))
                 assert len(new - old) <= 1 and (old <= new or tuple(old - new) == ring.moves[partition][:1])
+        added = max(len(ring.rows) - len(before[name].rows) for name, ring in rings(directory).items())
+        assert coordinator.following().steps.added_replicas == added
         assert "requests survive" not in machines(directory) or not coordinator.following().has_more
     coordinator.end_moves(coordinator.version())
+    assert coordinator.following().change is None
 
 
 def assert_is_one_node(directory, before):
@@ -184,7 +187,7 @@ def test_replicas_spread_and_grow_to_one_on_each_of_three_machines(tmp_path, opt
         "add 1 machine: objstore node token --cluster DIR"
     )
     add(directory, 3)
-    assert machines(directory).endswith("the data has yet to spread; see: objstore status --all --cluster DIR")
+    assert machines(directory).endswith("the data has yet to spread; see: objstore status --cluster DIR")
     take_steps(directory)
     assert machines(directory) == "3; data and requests survive the loss of any one"
     assert machines(directory, [((node(2).ip, 6200), "")]) == (

@@ -6,6 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from objstore.cluster.health.rules import ClusterSnapshot, health_problems
+from objstore.cluster.status.collect import daemon_snapshot
 from objstore.daemon import recon
 from objstore.daemon import runner as runner_module
 from objstore.daemon.activity import NodeActivity
@@ -424,14 +426,54 @@ def test_a_new_ring_starts_and_repeats_the_passes_of_a_daemon_that_moves_data(tm
             task.join()
 
 
-def test_the_pass_after_a_failed_one_reports_its_first_job_and_its_first_failure(tmp_path):
-    def run(job):
-        entry = recon.read(recon.recon_file(tmp_path, recon.DAEMONS)).get(listed.name, {})
-        seen.append((entry.get("done"), "failed" in entry))
-        return {"failures": 1} if job.key == "b" else None
+def alarms(tmp_path, passes, interval_s=30):
+    """Runs passes such as "a B", in which capitals fail and "!" is refused. Returns status's verdict after each."""
 
-    listed, seen = ListedPass(jobs("a", "b", "c"), run), []
-    runner = Runner(listed, Schedule(30, recon_directory=tmp_path), SystemClock())
-    runner.run_once()
-    runner.run_once()
-    assert seen[-2:] == [(1, False), (2, True)]
+    def run(job):
+        refusals.extend("!" * ("!" in words))
+        return {"failures": 1} if job.key.upper() in words else {"success": 1}
+
+    def is_reported():
+        entry = recon.read(recon.recon_file(tmp_path, recon.DAEMONS))[listed.name]
+        facts = ClusterSnapshot(daemons=(daemon_snapshot(entry, [entry["pid"]]),))
+        return [each.what for each in health_problems(facts, clock.now().seconds)] == ["pass-failed"]
+
+    listed, clock, refusals, found = ListedPass((), run), SimClock(), [], []
+    listed.jobs = lambda scope: iter(jobs(*(word.lower() for word in words if word != "!")))
+    runner = Runner(listed, Schedule(interval_s, recon_directory=tmp_path), clock, refusal_count=refusals.__len__)
+    for words in map(str.split, passes):  # noqa: B007
+        runner.run_once()
+        found.append(is_reported())
+        clock.advance(interval_s)
+    return "".join("x" if each else "." for each in found)
+
+
+@pytest.mark.parametrize(
+    ("passes", "interval_s", "expected"),
+    [
+        (["A b", "a b"], 30, ".."),
+        (["A b", "a B", "A b"], 30, "..."),
+        (["A b", "A b", "A b", "a b"], 30, ".xx."),
+        (["A b"] * 5, 5, "....x"),
+        (["A b", "b", "A b", "b"], 30, "..x."),
+        (["A", "B", "c"], 30, ".x."),
+        ([f"K{number} b" for number in range(10)], 300, ".........x"),
+        (["a !", "a"], 30, "x."),
+    ],
+    ids=["repeated", "others", "keeps failing", "hurried", "backs off", "nothing works", "new keys", "refused"],
+)
+def test_only_a_failure_that_lasts_raises_the_alarm(tmp_path, passes, interval_s, expected):
+    assert alarms(tmp_path, passes, interval_s) == expected
+
+
+def test_a_running_pass_reports_at_once_that_a_failure_lasts_or_has_ended(tmp_path):
+    def run(job):
+        seen.append("lasting" in recon.read(recon.recon_file(tmp_path, recon.DAEMONS)).get(listed.name, {}))
+        return {"failures": 1} if job.key == "a" and len(seen) < 5 else {"success": 1}
+
+    listed, seen, clock = ListedPass(jobs("a", "b"), run), [], SimClock()
+    runner = Runner(listed, Schedule(30, recon_directory=tmp_path), clock)
+    for _ in range(3):
+        runner.run_once()
+        clock.advance(30)
+    assert seen == [False, False, False, True, True, False]

@@ -5,6 +5,7 @@ import pytest
 from objstore.admin.fan_out import NodeResponses
 from objstore.admin.reports.cluster_report import merge_reports, validate_report
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.state.change_steps import ChangeSteps
 from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.ring.formats.ring_file import load
@@ -181,3 +182,27 @@ def test_the_latest_report_about_an_event_target_counts_whichever_node_has_it(di
 
     found = merge_reports(directory, delivering("n1", "", 1), others(n2=delivering("n2", "Connection refused", 2)))
     assert [each["error"] for each in found["event_targets"]] == ["Connection refused"]
+
+
+def backfilling(name, *device_ids, added=0):
+    stale = [{"ring": "object", "device_id": each, "partitions": [15]} for each in device_ids]
+    change = {"ring_change": {**ChangeSteps(added_replicas=added)._asdict(), "is_paused": False}} if added else {}
+    return {**report(name, reason("votes", name, f"drive {name}/d1 is backfilling")), "stale": stale, **change}
+
+
+@pytest.mark.parametrize(
+    ("stale_ids", "added", "health"),
+    [([1], 0, "DEGRADED"), ([1, 2], 0, "DATA AT RISK"), ([1], 1, "OK"), ([1, 2], 2, "OK"), ([1, 2], 1, "DATA AT RISK")],
+    ids=["one rebuild", "two rebuilds", "a new replica", "two new replicas", "a loss beside a new replica"],
+)
+def test_a_backfill_is_judged_by_the_replicas_that_were_lost(directory, stale_ids, added, health):
+    responses = others(n2=backfilling("n2", *stale_ids), n3=backfilling("n3", added=added))
+    assert merge_reports(directory, report("n1"), responses)["health"] == health
+
+
+@pytest.mark.parametrize(("is_moving", "leaving", "waits"), [(True, 4, True), (True, 0, False), (False, 4, False)])
+def test_no_further_drive_is_advised_while_data_leaves_the_full_one(directory, is_moving, leaving, waits):
+    full = report("n2", reason("full", "n2", "drive n2/d1 is full (99.5% used) and refuses uploads; add drives"))
+    full["nodes"][0]["drives"][0]["leaving"] = leaving
+    (found,) = merge_reports(directory, {**report("n1"), "is_moving_data": is_moving}, others(n2=full))["reasons"]
+    assert (found["step"].startswith("Wait."), "add drives" in found["text"]) == (waits, not waits)

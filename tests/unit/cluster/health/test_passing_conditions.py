@@ -15,6 +15,7 @@ from objstore.cluster.state.change_steps import ChangeSteps, steps_of
 from objstore.cluster.status.changes import change_row
 from objstore.cluster.status.collect import process_snapshots
 from objstore.cluster.status.late_probes import FILE_NAME, FORGET_AFTER_S, late_places
+from objstore.daemon.failure_history import LastingFailures
 
 NOW_S = 1_000_000
 PLACE = ("10.0.0.2", 6200), "d1"
@@ -84,7 +85,7 @@ def test_a_reload_is_no_problem_while_the_old_process_serves(new, expected):
 
 def test_a_change_explains_an_empty_drive_and_waiting_data_but_no_lost_replicas():
     disks = DriveSnapshot("n1", "old", partitions=100), DriveSnapshot("n1", "new")
-    daemons = (DaemonSnapshot("n1", "object-replicator", "running", NOW_S, 1, 30, True, 0, handoffs=3),)
+    daemons = (DaemonSnapshot("n1", "object-replicator", "running", NOW_S, 1, 30, True, handoffs=3),)
     change = RingChange(ChangeSteps())
     assert whats(disks=disks, daemons=daemons) == ["empty", "handoffs"]
     assert whats(disks=disks, daemons=daemons, change=change) == []
@@ -100,9 +101,9 @@ SECOND = FIRST.followed_by([100, 50], NOW_S - 300)
     ("change", "copying_left_s", "text"),
     [
         (RingChange(FIRST), None, "step 1 of 3"),
-        (RingChange(FIRST), 300, "step 1 of 3, about 35 min left"),
+        (RingChange(FIRST), 300, "step 1 of 3, about 36 min left"),
         (RingChange(SECOND), None, "step 2 of 3, about 10 min left"),
-        (RingChange(SECOND), 900, "step 2 of 3, about 25 min left"),
+        (RingChange(SECOND), 900, "step 2 of 3, about 26 min left"),
         (RingChange(SECOND, is_paused=True), 900, "step 2 of 3, further steps are paused"),
         (RingChange(ChangeSteps().followed_by([0, 100], NOW_S)), None, "step 1 of 1 has yet to begin"),
         (RingChange(ChangeSteps()), 5, "the data is being rearranged"),
@@ -112,22 +113,37 @@ def test_one_figure_covers_all_steps(change, copying_left_s, text):
     assert change_row(change, [{"left_s": copying_left_s}], NOW_S)["text"] == text
 
 
+@pytest.mark.parametrize(
+    "earlier",
+    [[], [(70, [4, 190])], [(12, [190, 90])], [(65, [190, 190]), (9, [190, 190])]],
+    ids=["first step", "after a small step", "after an interrupted one", "after both"],
+)
+def test_the_time_left_follows_neither_the_first_rates_nor_an_unusual_step(earlier):
+    """Three steps with little data take about three minutes."""
+    steps, now_s = ChangeSteps(), NOW_S
+    for seconds, moves in earlier:
+        steps, now_s = steps.followed_by(moves, now_s), now_s + seconds
+    steps = steps.followed_by([190, 190, 190], now_s)
+    measured = {3: 0, 10: 200, 20: 2, 40: 90, 60: 0, 70: 0}
+    figures = [steps.left_s(left_s, now_s + elapsed_s) for elapsed_s, left_s in measured.items()]
+    assert figures[-1] and all(110 <= each <= 200 for each in figures if each is not None), figures
+
+
 @pytest.mark.parametrize("value", [None, [], {"step": 1}, SECOND._asdict() | {"moves": -1}])
 def test_an_invalid_record_of_steps_is_unknown(value):
     assert (steps_of(value), steps_of(SECOND._asdict())) == (ChangeSteps(), SECOND)
 
 
 @pytest.mark.parametrize(
-    ("name", "state", "done", "failed_s", "is_reported"),
+    ("name", "state", "age_s", "is_reported"),
     [
-        ("object-auditor", "waiting", 0, 0, True),
-        ("object-auditor", "running", 0, 0, True),
-        ("object-auditor", "running", 1, 0, False),
-        ("container-auditor #1", "running", 9, NOW_S - 60, True),
-        ("object-auditor", "running", 9, NOW_S - 7200, False),
-        ("object-replicator", "running", 9, 0, True),
+        ("object-auditor", "waiting", 7200, True),
+        ("container-auditor #1", "running", 60, True),
+        ("object-auditor", "running", 7200, False),
+        ("object-replicator", "running", 7200, True),
     ],
 )
-def test_a_failed_audit_is_reported_until_the_next_one_makes_progress(name, state, done, failed_s, is_reported):
-    daemon = DaemonSnapshot("n1", name, state, NOW_S - 86_400, 86_390, 30, False, 1, done=done, failed_s=failed_s)
+def test_a_lasting_failure_of_an_audit_is_reported_for_an_hour_of_the_next_one(name, state, age_s, is_reported):
+    lasting = LastingFailures(NOW_S - 99_999, NOW_S - age_s, is_refused=False)
+    daemon = DaemonSnapshot("n1", name, state, NOW_S - 86_400, 86_390, 30, False, lasting=lasting)
     assert whats(daemons=(daemon,)) == ["pass-failed"] * is_reported

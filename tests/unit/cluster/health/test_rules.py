@@ -25,6 +25,7 @@ from objstore.cluster.health.rules import (
     is_at_risk,
     overall_health,
 )
+from objstore.daemon.failure_history import LastingFailures
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from tests.support.rings import make_device, make_ring
 
@@ -40,9 +41,12 @@ def disk(**more):
     return DriveSnapshot("n1", "d1", **{"size": 1000, "avail": 500, **more})
 
 
+LASTING = LastingFailures(NOW_S - 50, NOW_S - 20, is_refused=False)
+
+
 def daemon(**more):
     given = {"state": "waiting", "started_s": NOW_S - 20, "elapsed_s": 1.0, "interval_s": 30.0, "is_complete": True}
-    return DaemonSnapshot("n1", "object-updater", **{**given, "failures": 0, **more})
+    return DaemonSnapshot("n1", "object-updater", **{**given, **more})
 
 
 def replicated(age_s):
@@ -91,11 +95,14 @@ def copies(**short):
             ["async-pending"],
         ),
         (ClusterSnapshot(disks=(disk(pending=PENDING_COUNT_MAX + 1),)), DEGRADED, ["async-pending"]),
-        (ClusterSnapshot(daemons=(daemon(is_complete=False, failures=2),)), DEGRADED, ["pass-failed"]),
+        (ClusterSnapshot(daemons=(daemon(is_complete=False, handoffs=1),)), OK, []),
+        (ClusterSnapshot(daemons=(daemon(is_complete=False, lasting=LASTING),)), DEGRADED, ["pass-failed"]),
+        (ClusterSnapshot(disks=(disk(pending=1, pending_oldest_s=NOW_S - 9999),), started_s=NOW_S - 5), OK, []),
+        (ClusterSnapshot(replication=(replicated(REPLICATION_AGE_MAX_S + 1),), started_s=NOW_S - 5), OK, []),
         (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 86),)), OK, []),
         (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 95),)), DEGRADED, ["overdue"]),
         (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 95, state="running"),)), OK, []),
-        (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 600, is_complete=False),)), DEGRADED, ["pass-failed"]),
+        (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 600, is_complete=False),)), OK, []),
         (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 3600, is_complete=False),)), DEGRADED, ["overdue"]),
         (ClusterSnapshot(daemons=(daemon(started_s=None, elapsed_s=None),)), OK, []),
         (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 9999, is_current=False),)), OK, []),

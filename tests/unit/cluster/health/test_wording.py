@@ -16,6 +16,7 @@ from objstore.cluster.health.rules import (
 )
 from objstore.cluster.health.wording import daemon_work, with_short_accounts
 from objstore.config.factories import DAEMON_GROUP, installed
+from objstore.daemon.failure_history import LastingFailures
 
 KINDS = ("account", "container", "object")
 INTERNAL = re.compile(r"AUTH_|container|partition|handoff|-server|\b(replicator|reconstructor|auditor|updater|reaper)")
@@ -26,8 +27,11 @@ def test_no_problem_and_no_fix_has_an_internal_word():
     facts = ClusterSnapshot(
         processes=tuple(ProcessSnapshot(f"{kind}-server", "n1", "waiting") for kind in (*KINDS, "proxy")),
         daemons=(
-            *(DaemonSnapshot("n1", name, "running", 0, 1, 30, is_complete=False, failures=1) for name in names),
-            DaemonSnapshot("n2", "object-replicator", "running", 0, 1, 30, True, 0, handoffs=3),
+            *(
+                DaemonSnapshot("n1", name, "running", 0, 1, 30, False, lasting=LastingFailures(0, 1, False))
+                for name in names
+            ),
+            DaemonSnapshot("n2", "object-replicator", "running", 0, 1, 30, True, handoffs=3),
         ),
         disks=(DriveSnapshot("n1", "d1", pending=5, pending_oldest_s=0, stale_partitions=2),),
         replication=tuple(ReplicationSnapshot("n1", kind, 0) for kind in KINDS),
