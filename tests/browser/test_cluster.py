@@ -37,7 +37,8 @@ def test_others_do_not_see_that_there_is_such_a_page(owner):
 @pytest.mark.long
 def test_rings_are_drawn_and_told(operator):
     operator.follows("Rings")
-    operator.sees("all replicas in separate failure domains")
+    operator.sees("as far apart as the nodes and zones allow")
+    assert "move" not in operator.page() and "Moving" not in operator.page()
     assert (
         operator.runs("return [...document.querySelectorAll('main circle')].map((each) => each.textContent)")
         == ["n1/d1: 100 %"] * 3

@@ -6,6 +6,7 @@ The agent sends this report to other nodes, and cluster_report.py merges it with
 from __future__ import annotations
 
 import contextlib
+import math
 import time
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -175,6 +176,7 @@ def _drives(
             "problem": disk.problem,
             "size_bytes": disk.size,
             "free_bytes": disk.avail,
+            "reserved_bytes": math.ceil(disk.reserved),
             "partitions": disk.partitions,
             "quarantined": disk.quarantined,
             "damaged": len(disk.damaged),

@@ -58,6 +58,7 @@ class DriveShare:
 
     partitions: The partition replicas that are assigned to the drive.
     wanted: The number that its weight calls for.
+    leaving: The replicas that are moving away from it. It stays in their quorums until they have arrived.
     """
 
     node: str
@@ -65,6 +66,7 @@ class DriveShare:
     zone: int
     partitions: int
     wanted: float
+    leaving: int
 
 
 def shares(ring: Ring, nodes: Mapping[str, NodeAddress]) -> list[DriveShare]:
@@ -72,6 +74,7 @@ def shares(ring: Ring, nodes: Mapping[str, NodeAddress]) -> list[DriveShare]:
     counts = Counter[int]()
     for row in ring.rows:
         counts.update(row)
+    leaving = Counter(move.source for move in ring.moves.values())
     devices = [device for device in ring.devices if device is not None]
     per_weight = counts.total() / (sum(device.weight for device in devices) or 1.0)
     names = {(node.ip, node.port(kind)): name for name, node in nodes.items() for kind in STORAGE_KINDS}
@@ -82,6 +85,7 @@ def shares(ring: Ring, nodes: Mapping[str, NodeAddress]) -> list[DriveShare]:
             device.zone,
             counts[device.id],
             device.weight * per_weight,
+            leaving[device.id],
         )
         for device in devices
     ]

@@ -24,6 +24,7 @@ from objstore.runtime.disk.bad_blocks import beginning_around
 from objstore.runtime.disk.damage_census import marked_hashes
 from objstore.runtime.disk.devices import is_mounted, lacks_inodes
 from objstore.runtime.disk.drive_layout import DIRECTORY as LAYOUT
+from objstore.runtime.disk.shared_space import SpacePool
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.inspection import occupied_space
 from objstore.storage.quarantine import quarantined
@@ -43,7 +44,7 @@ def inspect_drive(node: str, path: Path, mount_check: bool, *, may_estimate: boo
     if mount_check and not is_mounted(path):
         return DriveSnapshot(node, path.name, f"unmounted: nothing is mounted at {os.path.normpath(path)}")
     try:
-        status, file_system = os.statvfs(path), os.stat(path).st_dev
+        status, file_system = os.statvfs(path), SpacePool.of(path).name
         pending, is_bound_reached, oldest_s = count_async_pendings(path)
         quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path, may_estimate)
         verification, damaged = verification_of(path, time.time()), tuple(marked_hashes(path))

@@ -153,7 +153,7 @@ class DriveSnapshot:
     pending_oldest_s: The time at which the oldest async pending was written.
     is_drained: Whether the drive has no weight in any ring.
     stale_partitions: The number of partitions of all kinds for which it is not in sync yet (consistency/sync_state.py).
-    file_system: The device number of its file system, which several drives may share, or None if it is unknown.
+    file_system: The name of its file system or pool, which several drives may share, or None if it is unknown.
     lacks_inodes: Whether its file system has no free inodes.
     reserved: The bytes that uploads must leave free.
     rings: The names of the rings that have the drive.
@@ -175,7 +175,7 @@ class DriveSnapshot:
     pending_oldest_s: float | None = None
     is_drained: bool = False
     stale_partitions: int = 0
-    file_system: int | None = None
+    file_system: str | None = None
     stale: tuple[StaleReplicas, ...] = ()
     lacks_inodes: bool = False
     reserved: float = 0.0

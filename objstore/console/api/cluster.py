@@ -63,11 +63,19 @@ def status(asked: AdminRequest) -> Mapping[str, Any]:
 
 
 def _add_assigned(nodes: list[dict[str, Any]], known: RingAdmin) -> None:
-    """Adds `assigned` to each drive: the partition replicas that each ring assigns to it, with or without data."""
+    """Adds `assigned` to each drive: the partition replicas that each ring assigns to it, with or without data.
+
+    It also adds `is_unused`: whether the drive has no data, and no quorum counts on it.
+    """
     drives = {(node["name"], drive["name"]): drive for node in nodes for drive in node["drives"]}
+    needed = set()
     for name, ring in known.rings.items():
         for share in shares(ring, known.nodes):
             drives.get((share.node, share.drive), {}).setdefault("assigned", {})[name] = share.partitions
+            if share.partitions or share.leaving:
+                needed.add((share.node, share.drive))
+    for place, drive in drives.items():
+        drive["is_unused"] = not (place in needed or drive["problem"] or drive["partitions"] or drive["leaving"])
 
 
 def totals(asked: AdminRequest) -> Mapping[str, Any]:

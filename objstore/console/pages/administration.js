@@ -2,13 +2,17 @@
 
 import { quoted } from "./commands.js";
 import { element } from "./dom.js";
-import { CONSOLE, RequestError, fetchOk } from "./requests.js";
+import { CONSOLE, RequestError, fetchOk, pause } from "./requests.js";
+
+/** A report takes up to about half of this time if nodes hang. */
+const REPORT_MS = 45000;
 
 /** The client of the administration API. Every request can throw RequestError. */
 export class Administration {
     /**
      * @param {import("./account.js").Session} session
-     * @param {(report: import("./cluster.js").ClusterReport) => void} seen called with each new status report
+     * @param {(report: import("./cluster.js").ClusterReport) => void} seen called with each new status report, or with the
+     *     last one and the health UNKNOWN if a request has failed
      * @param {() => Promise<boolean>} checkSession as Account.checkSession()
      */
     constructor(session, seen, checkSession) {
@@ -25,10 +29,18 @@ export class Administration {
      * @returns {Promise<import("./cluster.js").ClusterReport>}
      */
     async cluster() {
-        const report = await this.ask("GET", "cluster");
-        this.report = report;
-        this.seen(report);
-        return report;
+        const silence = pause(REPORT_MS).then(() => Promise.reject(new RequestError("The cluster has not reported its status.", 504)));
+        try {
+            const report = await Promise.race([this.ask("GET", "cluster"), silence]);
+            this.report = report;
+            this.seen(report);
+            return report;
+        } catch (error) {
+            if (this.report) {
+                this.seen({ ...this.report, health: "UNKNOWN" });
+            }
+            throw error;
+        }
     }
 
     /**
@@ -81,10 +93,10 @@ export function administrationView(title, ...content) {
  * content. Returns a function that refreshes the content at once.
  *
  * @param {HTMLElement} content
- * @param {number} pause in milliseconds
+ * @param {number} interval in milliseconds
  * @param {() => Promise<void>} fill
  */
-export function keepFresh(content, pause, fill) {
+export function keepFresh(content, interval, fill) {
     async function refresh() {
         try {
             await fill();
@@ -96,7 +108,7 @@ export function keepFresh(content, pause, fill) {
     /** @param {boolean} isWanted a hidden tab sends no requests */
     async function poll(isWanted) {
         await (isWanted && refresh());
-        window.setTimeout(() => content.isConnected && poll(!document.hidden), pause);
+        window.setTimeout(() => content.isConnected && poll(!document.hidden), interval);
     }
 
     void poll(true);

@@ -5,7 +5,7 @@ import { commandText, openDialog, openForm, openSecrets } from "./dialogs.js";
 import { logsLink } from "./logs.js";
 import { element, icon, iconButton, nameOf } from "./dom.js";
 import { addDrive, factList, hardwareFacts, openDrive } from "./drives.js";
-import { activityOf, progressView } from "./progress.js";
+import { activityOf, drainState, progressViews } from "./progress.js";
 import { countText, durationText, roleText, sizeText, timeText } from "./text.js";
 import { toleranceSection } from "./tolerance.js";
 
@@ -13,7 +13,7 @@ import { toleranceSection } from "./tolerance.js";
  * The response to GET /api/v1/cluster.
  *
  * @typedef {{name: string, problem: string, size_bytes: number, free_bytes: number, partitions: number,
- *     quarantined: number, errors: number, leaving: number, is_drained: boolean, sharing?: number,
+ *     quarantined: number, errors: number, leaving: number, is_drained: boolean, is_unused?: boolean, sharing?: number,
  *     damaged?: number, stale_partitions?: number, progress?: Transfer | null, assigned?: Record<string, number>, hardware?: Hardware | null}} Drive
  * @typedef {{mount_point: string, disks: {device: string, model: string, serial: string}[]}} Hardware
  * @typedef {{kind: string, done_bytes: number, total_bytes: number | null, bytes_per_s: number | null,
@@ -24,6 +24,7 @@ import { toleranceSection } from "./tolerance.js";
  * @typedef {{partitions: number, left_s: number | null, steps: string}} Moving left_s is null while it is unknown
  * @typedef {{directory: string, has_users: boolean, takes_nodes: boolean, health: string, reasons: Reason[], moving: Moving, change: {text: string} | null,
  *     causes: number[], requests: {state: string, text: string}, consistency: string[], machines_text: string, shared_disk_texts: string[], nodes: ClusterNode[],
+ *     event_targets: {target: string, backlog: number, error: string}[],
  *     capacity: {policy: string, scheme: string, is_default: boolean, size_bytes: number, free_bytes: number}[],
  *     verification: {known_age_s: number | null, drives: number, unverified: string[], unknown: string[]},
  *     progress: (Transfer & {drives: string[]})[], totals: {size_bytes: number}, policies: import("./tolerance.js").PolicyState[], reconstruction: import("./tolerance.js").Progress}} ClusterReport
@@ -36,6 +37,7 @@ const MEANINGS = /** @type {Record<string, string>} */ ({
     "DATA AT RISK": "Another failure may make data unavailable or lose it.",
 });
 const STATES = /** @type {Record<string, string>} */ ({ ready: "running", held: "stopped", silent: "unresponsive", late: "state unknown" });
+const DRAIN_TEXTS = /** @type {Record<string, string>} */ ({ draining: "Draining: data is left to move", drained: "Drained: empty" });
 /** Kinds of problems whose text begins with a short sentence, such as "drive n2/d1 is missing". */
 const HEADLINES = ["disk", "node", "process", "unreachable", "unusable", "full", "near-full"];
 
@@ -86,7 +88,8 @@ export function clusterView(administration) {
             element("p", { class: "faint" }, consistency.length ? `Consistency is ${consistency.join("; ")}.` : ""),
             element("ul", { class: "reasons", "aria-label": "Causes" }, ...causes.map((index) => reasonItem(reasons[index]))),
             ...(rest.length > 0 ? [element("p", {}, more)] : []),
-            ...report.progress.map((each) => progressView(each, each.drives)),
+            ...report.event_targets.filter(({ error }) => error).map(failingTarget),
+            ...progressViews(report),
             ...toleranceSection(report.policies, report.shared_disk_texts, report.reconstruction),
             element("div", { class: "bar" }, element("h2", {}, "Nodes"), ...(takesNodes ? [add] : [])),
             ...[report.machines_text, ...movingText(moving, report.progress.length > 0 || Boolean(report.change))].filter(Boolean).map((text) => element("p", {}, text)),
@@ -152,6 +155,11 @@ function movingText({ partitions, left_s: left, steps }, hasProgress) {
     return steps ? [...moving, `Next step of the last change: ${steps}.`] : moving;
 }
 
+/** @param {ClusterReport["event_targets"][number]} queue */
+function failingTarget({ target, backlog, error }) {
+    return element("p", { class: "wrong" }, `Deliveries to the event target ${target} are failing (${error}), with ${countText(backlog, "event")} queued.`);
+}
+
 /** @param {Reason} reason */
 function reasonItem({ severity, text, step, machine }) {
     const [, advice, command] = step.match(/^(|.*?: )(objstore .*)$/) ?? ["", step, ""];
@@ -182,7 +190,7 @@ function openDaemons(node, daemons) {
  * @param {() => void} open
  */
 function driveItem(drive, node, state, open) {
-    const { name, problem, size_bytes, free_bytes, leaving, is_drained } = drive;
+    const { name, problem, size_bytes, free_bytes, leaving } = drive;
     const title = element("button", { type: "button", class: "link", "aria-label": `Drive ${node}/${name}`, click: open }, nameOf(name));
     if (problem) {
         return element("div", { class: "drive" }, element("div", { class: "line" }, title), element("p", { class: "wrong" }, problem), drive.hardware ? factList(hardwareFacts(drive)) : null);
@@ -190,7 +198,7 @@ function driveItem(drive, node, state, open) {
     const percent = driveUsage(drive);
     const meter = element("meter", { min: 0, max: 100, high: 90, optimum: 0, value: percent, "aria-label": `Space used on ${name}` });
     const activity = state === "ready" ? activityOf(drive) : "";
-    const moving = leaving > 0 ? `${is_drained ? "Draining: data" : "Some data"} is left to move` : is_drained ? "Drained: empty" : "";
+    const moving = DRAIN_TEXTS[drainState(drive)] ?? (leaving > 0 ? "Some data is left to move" : "");
     return element(
         "div",
         { class: "drive" },

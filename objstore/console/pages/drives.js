@@ -2,7 +2,7 @@
 
 import { commandText, openDialog, openForm, unlessEntered } from "./dialogs.js";
 import { element, nameOf } from "./dom.js";
-import { progressView } from "./progress.js";
+import { drainState, progressView } from "./progress.js";
 import { countText, durationText, sizeText } from "./text.js";
 
 /**
@@ -30,7 +30,7 @@ export function openDrive(administration, node, drive, changed) {
     const state = problem
         ? { Problem: problem }
         : { Size: sizeText(size), Free: sizeText(free), "Damaged or lost": damaged ? countText(damaged, "item") : "nothing known", Quarantine: quarantined ? countText(quarantined, "item") : "empty", "Drive errors": errors ? String(errors) : "none known" };
-    const facts = factList([...Object.entries(state), ...hardwareFacts(drive)]);
+    const facts = factList([...Object.entries(state), ...(drainState(drive) === "draining" ? [["State", "Draining. Keep the drive connected until it is empty."]] : []), ...hardwareFacts(drive)]);
     const note = problem ? element("p", { class: "faint" }, drive.hardware ? RECORDED : UNRECORDED) : null;
     const button = (/** @type {string} */ text, /** @type {() => void} */ click) => element("button", { type: "button", click: () => (dialog.close(), click()) }, text);
     const drain = button("Drain", () => void openPlan(administration, "Drain this drive?", { action: "drain", node, drive: name }, changed));

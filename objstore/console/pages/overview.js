@@ -5,7 +5,7 @@ import { driveUsage, nodeMark, summary, verdictMark } from "./cluster.js";
 import { element, icon, nameOf } from "./dom.js";
 import { openDrive } from "./drives.js";
 import { CHARTS, chartOf, fitted, sizeRate } from "./history.js";
-import { activityOf, progressView } from "./progress.js";
+import { activityOf, drainState, progressViews } from "./progress.js";
 import { countText, durationText, numberText, sizeText, timeText } from "./text.js";
 
 /** @typedef {import("./cluster.js").ClusterReport} ClusterReport */
@@ -33,10 +33,15 @@ export function overviewView(administration) {
     const content = element("div", { class: "sheet" }, tiles, element("section", { class: "card" }, heading, progress, grid), charts);
 
     const refresh = keepFresh(health, STATUS_MS, async () => {
-        const report = await administration.cluster();
+        const report = await administration.cluster().catch((error) => {
+            capacity.replaceChildren(figure("–"));
+            progress.replaceChildren();
+            grid.replaceChildren(element("li", { class: "faint" }, "The state of the nodes and drives is unknown."));
+            throw error;
+        });
         replaceContent(health, healthOf(report));
         capacity.replaceChildren(...capacityOf(report));
-        progress.replaceChildren(...report.progress.map((each) => progressView(each, each.drives)));
+        progress.replaceChildren(...progressViews(report));
         replaceContent(grid, report.nodes.map((node) => nodeItem(node, (drive) => openDrive(administration, node.name, drive, refresh))));
     });
     keepFresh(stored, TOTALS_MS, async () => {
@@ -132,7 +137,7 @@ function nodeItem({ name, state, is_down: isDown, drives }, open) {
         const percent = driveUsage(drive);
         const activity = state === "ready" ? activityOf(drive) : "";
         const colour = drive.problem ? "bad" : state !== "ready" || activity || percent >= NEARLY_FULL || drive.is_drained ? "doubtful" : "good";
-        const text = drive.problem ? drive.problem.split(":")[0] : activity || (drive.is_drained ? "drained" : `${percent} % used`);
+        const text = drive.problem ? drive.problem.split(":")[0] : drainState(drive) || activity || `${percent} % used`;
         const properties = { type: "button", class: `slot ${colour}`, "aria-label": `Drive ${name}/${drive.name}`, title: drive.problem || null, click: () => open(drive) };
         return element("button", properties, icon("drive"), nameOf(drive.name), element("span", {}, text));
     });

@@ -13,6 +13,16 @@ export function activityOf({ stale_partitions: stale, progress }) {
     return progress?.total_bytes && progress.done_bytes < progress.total_bytes ? `${activity}, ${percentOf(progress)} %` : activity;
 }
 
+/** Returns "draining", "drained" once the drive can be removed, or "". @param {import("./cluster.js").Drive} drive */
+export function drainState({ is_drained: hasNoWeight, is_unused: isUnused }) {
+    return hasNoWeight ? (isUnused ? "drained" : "draining") : "";
+}
+
+/** A change has one remaining time for all its steps, which another would contradict. @param {import("./cluster.js").ClusterReport} report */
+export function progressViews({ progress, change }) {
+    return progress.map((each) => progressView(change ? { ...each, left_s: null } : each, each.drives));
+}
+
 /**
  * @param {Transfer} transfer
  * @param {string[]} drives their names, or none in the dialog of a drive

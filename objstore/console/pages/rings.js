@@ -2,14 +2,15 @@
 
 import { administrationView } from "./administration.js";
 import { drawing, element, nameOf } from "./dom.js";
-import { durationText, percentText, roleText } from "./text.js";
+import { percentText, roleText } from "./text.js";
 
 /**
- * The response to GET /api/v1/rings. `wanted` is the number of partition replicas that a drive's weight entitles it to.
+ * The response to GET /api/v1/rings. `wanted` is the number of partition replicas that a drive's weight entitles it to,
+ * and `leaving` the number that are moving away from it.
  *
- * @typedef {{node: string, drive: string, zone: number, partitions: number, wanted: number}} Share
+ * @typedef {{node: string, drive: string, zone: number, partitions: number, wanted: number, leaving: number}} Share
  * @typedef {{ring: string, version: number | null, drives: number, replicas: number, balance: number, dispersion: number,
- *     waiting: number | null, wait_s: number, draining: number, differs: string[], shares: Share[]}} Ring
+ *     draining: number, differs: string[], shares: Share[]}} Ring
  */
 
 const HUES = 8;
@@ -40,17 +41,21 @@ export function ringsView(administration) {
 
 /** @param {Share[]} shares */
 const totalOf = (shares) => shares.reduce((sum, share) => sum + share.partitions, 0) || 1;
+/** @param {Share[]} shares */
+const leavingOf = (shares) => shares.reduce((sum, share) => sum + share.leaving, 0);
 
 /** @param {Ring} ring */
 function ringItem(ring) {
-    const { replicas, drives, balance, dispersion, waiting, wait_s: wait, draining, differs, shares } = ring;
+    const { replicas, drives, balance, dispersion, draining, differs, shares } = ring;
+    const moving = leavingOf(shares);
+    const undrained = draining + leavingOf(shares.filter(({ wanted }) => wanted === 0));
     const facts = [
         ["Replicas", String(replicas)],
         ["Drives", String(drives)],
         ["Balance", balance < 0.005 ? "even" : `up to ${percentText(balance)} off target`],
-        ["Dispersion", dispersion < 0.005 ? "all replicas in separate failure domains" : `${percentText(dispersion)} share a failure domain`],
-        ...(waiting ? [["Waiting to move", `${percentText(Math.min(100, (100 * waiting * replicas) / totalOf(shares)))} of the data, for ${durationText(wait)}`]] : []),
-        ...(draining ? [["Draining", `${percentText((100 * draining) / totalOf(shares))} of the data is left to move`]] : []),
+        ["Dispersion", dispersion < 0.005 ? "as far apart as the nodes and zones allow" : `${percentText(dispersion)} share a failure domain`],
+        ...(moving ? [["Moving", `${percentText((100 * moving) / totalOf(shares))} of the data`]] : []),
+        ...(undrained ? [["Draining", `${percentText((100 * undrained) / totalOf(shares))} of the data is left to move`]] : []),
         ...(differs.length > 0 ? [["Differs on", differs.join(", ")]] : []),
     ].flatMap(([name, text]) => [element("dt", {}, name), element("dd", {}, text)]);
     const hues = new Map([...new Set(shares.map((share) => share.node))].map((node, index) => [node, `hue-${index % HUES}`]));
