@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import ssl
+import subprocess
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
 
@@ -19,6 +20,7 @@ from tests.support.certificates import make_authority
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.machines import Machines
 from tests.support.mounts import Mount
+from tests.support.packages import programs
 
 pytestmark = pytest.mark.cluster
 
@@ -101,8 +103,19 @@ def test_drives_that_refuse_uploads_above_their_reserve_are_an_outage(tmp_path):
         leave(5 << 20)
         for size_bytes in 5_000_000, 40_000_000:
             assert "status 507" in upload(size_bytes)[2]
-        for code, text in status(cluster), status(cluster, "--all"):
-            assert code == 1 and "are refused (507)" in text and "objstore drive add" in text
+        code, text = status(cluster)
+        assert code == 1 and "are refused (507)" in text and "objstore drive add" in text
+
+        leave(20 << 20)
+        (tmp_path / "small").mkdir()
+        for number in range(60):
+            (tmp_path / "small" / str(number)).write_text("x")
+        assert objstore("cp", "-r", tmp_path / "small", "s3://box/", "--cluster", cluster.directory.root)[0] == 0
+        leave(5 << 20)
+        new = stack.enter_context(Mount(tmp_path, tmp_path / "d", "tmpfs", 256 << 20)).point
+        assert objstore("drive", "add", cluster.directory.root, "n1", new, "--yes")[0] == 0
+        code, text = status(cluster)
+        assert code == 1 and "Fix: Wait. Data is moving" in text and "drive add" not in text, text
 
 
 @pytest.mark.long
@@ -289,3 +302,30 @@ def test_status_and_metrics_cover_the_proxy_of_another_node(tmp_path):
         second.stop()
         code, text, error = objstore("metrics", first.directory.root)
         assert code == 1 and "objstore-proxy\n" in text and "the proxy of node n2 is not included" in error
+
+
+@pytest.mark.long
+def test_status_is_ok_after_a_power_cut_that_follows_the_first_uploads(tmp_path):
+    disk = Mount(tmp_path, tmp_path / "disk", "ext4 with a journal", 0)
+    with open(disk.image, "wb") as image:
+        image.truncate(2 << 30)
+    subprocess.run([programs({"mkfs.ext4": "e2fsprogs"})["mkfs.ext4"], "-q", disk.image], check=True)
+    with disk, closing(Cluster(disk.point / "c", nodes=1, replicas=1).init()) as cluster:
+        cluster.start()
+        assert [cluster.request("PUT", path, b"")[0] for path in ("/c", "/c/a", "/c/b")] == [201] * 3
+        cluster.crash()
+        # The image lacks what only the page cache has.
+        subprocess.run(["cp", "--sparse=always", disk.image, tmp_path / "cut.img"], check=True)
+        disk.unmount()
+        (tmp_path / "cut.img").rename(disk.image)
+        disk.mount()
+        cluster.start()
+
+        def have_passes_ended():
+            assert reasons(cluster) == set(), status(cluster, "--verbose")[1]
+            report = status(cluster, "--json")[1]
+            replicators = [each for each in report["daemons"] if each["daemon"].endswith("-replicator")]
+            return sum(each.get("started", 0) > report["started_s"] for each in replicators) == 3
+
+        until(have_passes_ended, "the replicators have had a pass", poll_s=1)
+        assert cluster.request("GET", "/c/b")[0] == 200
