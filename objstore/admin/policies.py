@@ -63,8 +63,8 @@ from objstore.ring.groups import group_of
 from objstore.ring.local import devices_of_server
 from objstore.ring.model import Device, Ring
 from objstore.runtime.concurrency.timed_calls import call_on_drives
+from objstore.runtime.disk.disk_names import drive_disks
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.host.block_devices import drive_disks
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import lock
 

@@ -16,7 +16,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices, Reserve
-from objstore.runtime.host.block_devices import drive_disks
+from objstore.runtime.disk.disk_names import drive_disks
 from objstore.wire.probe import READABLE, DriveSpace, disk_headers
 
 _DISKS_KEPT_S = 60.0

@@ -11,8 +11,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from objstore.core.disks import DriveDisks
-from objstore.runtime.disk.shared_space import SpacePool
 from objstore.runtime.host import procfs
 
 TEXT_MAX = 100
@@ -41,49 +39,12 @@ def hardware_of(path: Path, root: Path = Path("/")) -> DriveHardware:
     Raises OSError, also if a disk has vanished while its file system is still mounted.
     root: The directory that has proc, sys and run.
     """
-    point, block = _mount_of(path, root)
-    disks = {} if block is None else dict.fromkeys(_whole_disks(block))
+    point, block = mount_of(path, root)
+    disks = {} if block is None else dict.fromkeys(whole_disks(block))
     return DriveHardware(point, tuple(_described(disk, root) for disk in disks))
 
 
-def drive_disks(path: Path) -> DriveDisks:
-    """Returns disk_names() with the ID of this host. It raises nothing, but blocks for as long as the drive stalls."""
-    host = _text(Path("/proc/sys/kernel/random/boot_id"))
-    try:
-        return DriveDisks(host, disk_names(path))
-    except OSError:
-        return DriveDisks(host, frozenset())
-
-
-def disk_names(path: Path, root: Path = Path("/")) -> frozenset[str]:
-    """Returns names that are equal for all directories of this machine that depend on the same disk.
-
-    A pool of ZFS and a tmpfs count as one disk each. The result is empty if the file system hides its disks, as NFS,
-    FUSE and a container's overlay do. The arguments and errors are those of hardware_of().
-    """
-    _, block = _mount_of(path, root)
-    if block is None:
-        pool = SpacePool.of(path, root / "proc/self/mountinfo")
-        return frozenset([f"{pool.kind}:{pool.name}"] if pool.kind in ("zfs", "tmpfs") else [])
-    # The mount table names only one of the devices of a Btrfs.
-    members = [each for own in root.glob(f"sys/fs/btrfs/*/devices/{block.name}") for each in own.parent.iterdir()]
-    disks = {disk for member in members or [block] for disk in _whole_disks(member.resolve(strict=True))}
-    found = [_names_of_disk(disk, root) for disk in disks]
-    return frozenset().union(*found) if all(found) else frozenset()
-
-
-def _names_of_disk(disk: Path, root: Path) -> frozenset[str]:
-    """Follows a loop device to its file, which a container may be unable to see."""
-    try:
-        image = Path(os.fsdecode((disk / "loop/backing_file").read_bytes().removesuffix(b"\n")))
-    except FileNotFoundError:
-        return frozenset([disk.name])
-    with suppress(FileNotFoundError, PermissionError):
-        return disk_names(image, root)
-    return frozenset()
-
-
-def _mount_of(path: Path, root: Path) -> tuple[str, Path | None]:
+def mount_of(path: Path, root: Path) -> tuple[str, Path | None]:
     """Returns the mount point, and the directory of the block device in sysfs if there is one."""
     real, number = Path(os.path.realpath(path)), os.stat(path).st_dev
     mounts = [(source, point) for source, point in procfs.mounts(root / "proc") if real.is_relative_to(point)]
@@ -97,13 +58,13 @@ def _mount_of(path: Path, root: Path) -> tuple[str, Path | None]:
     return point, block.resolve(strict=True) if block.parent.exists() else None
 
 
-def _whole_disks(block: Path) -> Iterator[Path]:
+def whole_disks(block: Path) -> Iterator[Path]:
     """Follows a partition to its disk, and a mapped device or an array to its members."""
     if (block / "partition").exists():
-        yield from _whole_disks(block.parent)
+        yield from whole_disks(block.parent)
     elif members := sorted(block.glob("slaves/*")):
         for member in members:
-            yield from _whole_disks(member.resolve(strict=True))
+            yield from whole_disks(member.resolve(strict=True))
     else:
         yield block
 

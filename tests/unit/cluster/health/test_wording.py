@@ -28,7 +28,7 @@ def test_no_problem_and_no_fix_has_an_internal_word():
         processes=tuple(ProcessSnapshot(f"{kind}-server", "n1", "waiting") for kind in (*KINDS, "proxy")),
         daemons=(
             *(
-                DaemonSnapshot("n1", name, "running", 0, 1, 30, False, lasting=LastingFailures(0, 1, False))
+                DaemonSnapshot("n1", name, "running", 0, 1, 30, False, lasting=LastingFailures(0, 1e12, False))
                 for name in names
             ),
             DaemonSnapshot("n2", "object-replicator", "running", 0, 1, 30, True, handoffs=3),

@@ -5,8 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from objstore.runtime.disk.disk_names import disk_names
 from objstore.runtime.host import block_devices
-from objstore.runtime.host.block_devices import DriveHardware, PhysicalDisk, disk_names, hardware_of
+from objstore.runtime.host.block_devices import DriveHardware, PhysicalDisk, hardware_of
 
 SATA = {"dev": b"8:16\n", "device/model": b"WDC WD40EFRX-68N\n", "device/vpd_pg80": b"\0\x80\0\x14     WD-WCC7K1234567"}
 NVME = {"dev": b"259:0\n", "device/model": b"Samsung SSD 980 1TB     \n", "device/serial": b"S649NF0R123456   \n"}
