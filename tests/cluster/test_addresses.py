@@ -10,6 +10,7 @@ from objstore.cluster.state import members
 from objstore.ring.identity.drive_label import read_labels
 from tests.cluster.test_configuration import first_decision
 from tests.support.cluster import PATIENCE_S, TODAY, objstore, until
+from tests.support.health import is_in_sync
 from tests.support.machines import Machines
 from tests.support.namespaces import Network, why_not
 from tests.support.opened import FAST_REPAIR, SPREAD_S, growing_store
@@ -79,7 +80,7 @@ def test_no_data_changes_its_drive_in_a_swap_even_while_one_node_has_not_been_to
         assert objstore("node", "address", third.directory.root, *swap, "--yes")[0] == 0
         third.start()
         machines.wait_for_rings()
-        until(lambda: objstore("status", first.directory.root)[0] == 0, "the status is OK", SPREAD_S, 5)
+        until(lambda: is_in_sync(first), "the status is OK", SPREAD_S, 5)
         for machine in machines.all:
             for name, body in bodies.items():
                 assert first_decision(lambda: machine.request("GET", f"/c/{name}")[0]) == 200  # noqa: B023

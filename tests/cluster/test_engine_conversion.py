@@ -15,6 +15,7 @@ from objstore.config.cluster import load_cluster
 from tests.cluster.test_server_commands import Unit
 from tests.support.cluster import STORAGE_KINDS, TODAY, Cluster, is_alive, objstore, until
 from tests.support.drive_objects import DriveObjects, hash_directories
+from tests.support.health import is_in_sync
 from tests.support.machines import Machines
 
 pytestmark = pytest.mark.cluster
@@ -205,7 +206,7 @@ def test_packed_objects_under_the_file_engine_are_reported_and_recovered(tmp_pat
 
 def wait_until_healthy(machines):
     for machine in machines.all:
-        until(lambda: objstore("status", machine.directory.root)[0] == 0, "the cluster is healthy", 240, 1)  # noqa: B023
+        until(lambda: is_in_sync(machine), "the cluster is healthy", 240, 1)  # noqa: B023
 
 
 @pytest.mark.long

@@ -18,6 +18,7 @@ from objstore.node.drive_keeper import DriveKeeper
 from objstore.runtime.disk.fs import Fs
 from tests.support.certificates import make_authority
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
+from tests.support.health import is_in_sync
 from tests.support.machines import Machines
 from tests.support.mounts import Mount
 from tests.support.packages import programs
@@ -252,7 +253,7 @@ def test_a_change_has_one_figure_and_is_no_problem(tmp_path):
 def test_a_late_machine_is_unknown_and_a_dead_coordinator_has_its_own_fix(tmp_path, monkeypatch):
     with Machines(tmp_path) as machines:
         first, second, third = machines.add(), machines.add(), machines.add()
-        until(lambda: not reasons(second, "--all") and not reasons(second), "all is in sync", 5 * PATIENCE_S, 2)
+        until(lambda: is_in_sync(second), "all is in sync", 5 * PATIENCE_S, 2)
 
         agents = [(each, each.freeze(None, "agent")) for each in (first, third)]
         try:

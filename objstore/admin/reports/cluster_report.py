@@ -167,7 +167,7 @@ def merge_reports(
             "drives_silent": sum(report.number("drives_silent") for report in reports if "drives_silent" in report),
         },
         **policy_status(directory, lost, stale, repair, disks, is_upper_bound=is_upper_bound, is_changing=is_changing),
-        "shared_disks": shared_disk_rows(probed),
+        "shared_disks": shared_disk_rows(probed, is_complete=not (lost or others.problems or is_upper_bound)),
         "progress": progress,
         "change": _change(mine, reports, progress),
         "event_targets": _latest(reports, "event_targets", "target"),

@@ -2,8 +2,8 @@
 
     [{"drives": ["n1/d1", "n1/d2"], "is_known": true, "is_everything": false}]
 
-`is_known` is false if the drives count as one only because the disks of some are unknown. `is_everything` is true if no
-other drive has responded. A shared disk lowers the stated tolerance, but does not affect the health.
+`is_known` is false if the drives count as one only because the disks of some are unknown. `is_everything` is true if
+the store has no other drive. A shared disk lowers the stated tolerance, but does not affect the health.
 """
 
 from __future__ import annotations
@@ -38,7 +38,8 @@ def disks_by_id(devices: Iterable[Device | None], disks: Mapping[DrivePlace, Dri
     return {id: disks[place] for id, place in places.items() if place in disks}
 
 
-def shared_disk_rows(probed: Iterable[ProbedDisks]) -> list[dict[str, Any]]:
+def shared_disk_rows(probed: Iterable[ProbedDisks], *, is_complete: bool) -> list[dict[str, Any]]:
+    """is_complete: Whether all drives of the cluster have responded."""
     by_drive = {f"{each.node}/{each.place[1]}": each for each in probed}
     disks = {drive: each.disks for drive, each in by_drive.items()}
     groups = disk_groups({drive: each.place[0][0] for drive, each in by_drive.items()}, disks)
@@ -46,7 +47,7 @@ def shared_disk_rows(probed: Iterable[ProbedDisks]) -> list[dict[str, Any]]:
         {
             "drives": group,
             "is_known": all(disks[each].names for each in group),
-            "is_everything": len(group) == len(disks),
+            "is_everything": is_complete and len(group) == len(disks),
         }
         for group in sorted(map(sorted, groups))
     ]
