@@ -10,6 +10,7 @@ from typing import Any
 
 from tests.replay.client import Answer
 from tests.support.cluster import PATIENCE_S, Cluster, until
+from tests.support.health import is_in_sync
 from tests.support.namespaces import Network
 from tests.support.network_cluster import with_clock
 from tests.support.ports import PortBlock
@@ -80,4 +81,4 @@ def three_peers(root: Path, **options: Any) -> Iterator[list[Peer]]:
 
 def wait_until_settled(peers: Sequence[Peer], patience_s: float = 3 * PATIENCE_S) -> None:
     for peer in peers:
-        until(lambda: peer.objstore("status", peer.directory.root)[0] == 0, "health is OK", patience_s, 1)  # noqa: B023
+        until(lambda: is_in_sync(peer), "health is OK", patience_s, 1)  # noqa: B023

@@ -117,7 +117,8 @@ def merge_reports(
         own = [finding for finding in _reasons(report, machine) if _is_its_own(finding.reason, report)]
         if any(finding.reason.what == "full" for finding in own):  # It replaces what the probes have shown.
             found = [each for each in found if (each.reason.what, each.reason.node) != ("full", machine)]
-        found += own
+        wrong = {each.reason.text for each in found if each.reason.what == "wrong-server"}  # Every node notices those.
+        found += [each for each in own if each.reason.text not in wrong]
     found += [
         _finding_here(naming_coordinator(_unreported(name, problem), mine.get("coordinator", "")), directory)
         for name, problem in others.problems.items()

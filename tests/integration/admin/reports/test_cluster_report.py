@@ -206,3 +206,8 @@ def test_no_further_drive_is_advised_while_data_leaves_the_full_one(directory, i
     full["nodes"][0]["drives"][0]["leaving"] = leaving
     (found,) = merge_reports(directory, {**report("n1"), "is_moving_data": is_moving}, others(n2=full))["reasons"]
     assert (found["step"].startswith("Wait."), "add drives" in found["text"]) == (waits, not waits)
+
+
+def test_a_wrong_server_that_every_node_notices_is_named_once(directory):
+    wrong = reason("wrong-server", "", "10.0.0.3:6200: it belongs to another cluster")
+    assert len(merge_reports(directory, report("n1", wrong), others(n2=report("n2", wrong)))["reasons"]) == 1
