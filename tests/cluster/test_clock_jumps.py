@@ -2,12 +2,14 @@
 
 import json
 import os
+import shutil
 import struct
 import time
 from pathlib import Path
 
 import pytest
 
+from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.time_record import TimeRecord
 from tests import support
 from tests.s3.client import Client
@@ -15,6 +17,7 @@ from tests.s3.signing import Signer
 from tests.support import lifecycle
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.machines import Machines
+from tests.support.minio_start import Container
 from tests.support.object_lock import WITH_LOCK, lock_configuration
 
 pytestmark = pytest.mark.cluster
@@ -119,6 +122,8 @@ def test_a_jump_ahead_takes_effect_only_when_it_is_confirmed(store):
     assert store.statuses() == [200, 200, 200, 403]
     store.assert_kept()
     store.wait_for_lead(365)
+    code, output, _ = objstore("status", store.cluster.directory.root)
+    assert code == 3 and "the clock is 365 days ahead" in output and "objstore confirm-time --cluster" in output
     code, output, _ = objstore("confirm-time", store.cluster.directory.root)
     assert (code, output) == (0, "confirmed the clock, which was 365 days ahead of the last confirmed time\n")
     store.assert_ended()
@@ -174,3 +179,15 @@ def test_a_peer_confirms_the_time_unless_it_has_the_same_unconfirmed_clock(tmp_p
             wait_for_lead(machine, 30)
         assert objstore("confirm-time", first.directory.root)[0] == 0
         wait_for_lead(second, 0)
+
+
+@pytest.mark.long
+def test_a_new_container_gets_the_confirmed_time_from_the_drives(tmp_path):
+    clock, first = WallClock(tmp_path / "offset"), tmp_path / "d1"
+    variables = dict(each.split("=", 1) for each in clock.prefix[1:])
+    with Container("objstore", tmp_path) as container:
+        for days in (0, 365):
+            clock.set(days)
+            shutil.rmtree(tmp_path / ".local", ignore_errors=True)
+            with container.running("server", tmp_path / "d{1...4}", **variables):
+                assert round(TimeRecord.of(ClusterDirectory.named(first)).read().lead_s / DAY_S) == days

@@ -72,6 +72,7 @@ STEPS = {
     "unconfirmed": "Start or reconnect the other nodes, or repair the file that the cause names.",
     "config": "Compare the nodes, and set the right value: objstore config diff --cluster {directory}",
     "damaged-file": "Restart the node. Its start restores the file from the drives, or says what else to do.",
+    "clock": "Correct the clock. If it is right, confirm its time: objstore confirm-time --cluster {directory}",
     "site": "Check that the other site is running and reachable: objstore site status --cluster {directory}",
     "unknown": "Check that all nodes are running, and that their agents can reach each other.",
 }

@@ -23,7 +23,6 @@ def clock_problems(directory: ClusterDirectory, node: str) -> list[HealthProblem
         return []
     text = (
         f"the clock{f' of {node}' if node else ''} is {describe_lead(anchor.lead_s)}, so lifecycle rules, the trash, "
-        f"expiry and the end of locks are suspended{' there' if node else ''}; correct the clock, or run "
-        "objstore confirm-time if it is right"
+        f"expiry and the end of locks are suspended{' there' if node else ''}"
     )
     return [HealthProblem(ClusterHealth.DEGRADED, "clock", node, text)]

@@ -35,6 +35,7 @@ from objstore.cluster.health.rules import (
 from objstore.cluster.local.servers import PROXY_NODE, recon_directories, scan_servers
 from objstore.cluster.setup.linked_drives import links
 from objstore.cluster.status.certificates import certificate_findings
+from objstore.cluster.status.clock import clock_problems
 from objstore.cluster.status.collect import ProbedDrives, gather
 from objstore.cluster.status.damage import damage_problems, unmoved_problem
 from objstore.cluster.status.policies import configured_policies, fragment_problems
@@ -137,6 +138,7 @@ def cluster_status(
         *certificates.result(),
         *late,
         *site_problems(site_summary(directory)),
+        *clock_problems(directory, own_name),
         *filter(None, (lag_problem(node, lag, now_s - started_s) for node, lag in lags)),
         *filter(None, (sharding_problem(node, report) for node, report in sharding)),
         *(config_problem(node, text) for node, text in config_problems(configs)),
