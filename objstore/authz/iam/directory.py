@@ -87,7 +87,8 @@ class IamIdentity(IamEntry):
     is_disabled: Whether a user's keys are refused, or a group's policies are suspended.
     stands_for: For the user that holds the service accounts of an owner of the account, that owner's name.
     is_bound: Whether grants know a user or a role only by its ID. Earlier releases also stored its name in them.
-    generation: The generation of the external user to whom a user's policies apply (authz/namesakes.py).
+    generation: The generation of the external user to whom a user's policies apply, or of `stands_for`
+    (authz/namesakes.py).
 
     The properties below use fields that their kind of identity has no other use for. `is_disabled`, `stands_for` and
     each key's `service` are stored in `secret`.
@@ -232,14 +233,15 @@ class IamDirectory:
         return {user.name for user in self.users.values() if user.is_standalone and not user.is_bound}
 
     def without_outdated(self, generation: Callable[[str], int]) -> IamDirectory:
-        """Returns the directory without the users that held the policies of a removed external user.
+        """Returns the directory without the users that held the policies or the service accounts of a removed user.
 
         generation: Returns the present generation of account:user.
         """
         users = {
             key: user
             for key, user in self.users.items()
-            if user.is_standalone or user.generation >= generation(f"{self.owner}:{user.name}")
+            if (user.is_standalone and not user.stands_for)
+            or user.generation >= generation(user.stands_for or f"{self.owner}:{user.name}")
         }
         return replace(self, users=users)
 

@@ -151,9 +151,15 @@ class StoredIdentities:
         return None if found is None else partial(_identify, directory.user_principal(found))
 
     def _key(self, cached: CachedDirectory, key_id: str) -> AccessKey | None:
-        known, directory = cached.keys.get(key_id), cached.stored.directory
-        if known is not None or directory is None:
-            return known
+        if (directory := cached.stored.directory) is None:
+            return None
+        key = cached.keys.get(key_id) or self._new_key(cached, directory, key_id)
+        if key is not None and key.stands_for:  # An owner's service accounts end with that owner.
+            holder = directory.users[key.user.partition(":")[2].lower()]
+            return key if holder.generation >= self.generation(key.stands_for) else None
+        return key
+
+    def _new_key(self, cached: CachedDirectory, directory: IamDirectory, key_id: str) -> AccessKey | None:
         found = _credentials(directory, key_id)
         if found is None:
             return None

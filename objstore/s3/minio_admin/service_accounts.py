@@ -78,7 +78,7 @@ def _new_stand_in(call: AdminCall, directory: IamDirectory) -> IamIdentity:
     name = f"{call.caller.user.partition(':')[2]}+keys"
     check_new(USER, directory.users, name)
     user = IamIdentity(name=name, id=new_id(USER_ID_PREFIX), created_s=call.now_s, attached=list(_OF_OWNERS))
-    user.stands_for = call.caller.user
+    user.stands_for, user.generation = call.caller.user, call.identities.generation(call.caller.user)
     user.make_standalone()
     directory.users[name.lower()] = user
     return user

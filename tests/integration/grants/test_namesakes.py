@@ -13,6 +13,7 @@ from objstore.middleware.auth.tempauth.users import option_for
 from tests.s3.signing import Signer
 from tests.support.changing_users import OWNER
 from tests.support.iam import Iam, allow, new_name, policy, trusting
+from tests.support.minio_admin import Admin
 
 
 def arn(user):
@@ -303,6 +304,16 @@ def test_a_user_whom_an_earlier_release_has_removed_leaves_nothing_to_a_namesake
     site.swift(OWNER, "POST", f"/{bucket}", x_container_read=user)
     journal.note(site.directory, "root", "user", "remove", user)
     assert statuses(site, site.add(user), bucket) == REFUSED
+
+
+def test_the_service_accounts_of_an_owner_end_with_that_owner(site, bucket):
+    user = site.add(f"main:{new_name()}", ".admin")
+    old = Admin(site, user).service_account()
+    assert site.s3(old, "GET", f"/{bucket}/a").status == 200
+    site.remove(user)
+    assert site.s3(old, "GET", f"/{bucket}/a").status == 403
+    new = Admin(site, site.add(user, ".admin")).service_account()
+    assert [site.s3(each, "GET", f"/{bucket}/a").status for each in (old, new)] == [403, 200]
 
 
 # A user of the configuration and an IAM user at the same time
