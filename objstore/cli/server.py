@@ -14,6 +14,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TextIO
 
+from objstore.cli.cluster.options import owner_key
 from objstore.cli.main import run_command
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.health.preflight import erasure_problems, ring_problems
@@ -55,10 +56,12 @@ def run_server(
     )
     parser.add_argument("conf", metavar="CONF", type=Path, help="an ini file, or a directory of *.conf files")
     arguments = parser.parse_args(list(sys.argv[1:] if argv is None else argv))
-    return run_command(lambda: _serve(role, arguments.conf.resolve()), terminal)
+    return run_command(lambda: _serve(role, arguments.conf.resolve(), terminal.environ), terminal)
 
 
-def _serve(role: str, path: Path) -> int:
+def _serve(role: str, path: Path, environ: Mapping[str, str]) -> int:
+    if role == "proxy-server":
+        owner_key.hold(owner_key.chosen_pair(environ))
     try:
         return _supervise(role, path)
     except AddressNotUp as error:

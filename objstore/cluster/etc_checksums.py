@@ -29,7 +29,7 @@ RECORD_FILE = ".generation.files"
 MISSING = "is missing"
 _CHANGED = "is damaged (its content has changed, but not its modification time)"
 _UNREADABLE = "is damaged (it cannot be read)"
-_ESSENTIAL = frozenset({"swift.conf", "recovery.key", "cluster.key"})
+_ESSENTIAL = frozenset({"swift.conf", "recovery.key", "kms.key", "cluster.key"})
 _PAIRED = {".builder": ".ring.gz", ".ring.gz": ".builder"}
 """A ring and its builder are only removed together."""
 

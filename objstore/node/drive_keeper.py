@@ -28,7 +28,7 @@ from objstore.admin.reports.progress_monitor import ProgressMonitor
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.etc_checksums import MISSING, DamagedFile, damaged_files, record_checksums
-from objstore.cluster.formation.secret import read_key
+from objstore.cluster.formation.secret import is_from_root_keys, read_key
 from objstore.cluster.health.preflight import ring_problems
 from objstore.cluster.local.identity import inspecting_guards
 from objstore.cluster.local.servers import read_servers, recon_directories
@@ -36,6 +36,7 @@ from objstore.cluster.recovery.drive_copies import CopyResult, CopyWriter, EtcSn
 from objstore.cluster.recovery.drive_places import NodePlaces, has_outside_drives, node_places, remember_links
 from objstore.cluster.recovery.etc_files import BeingChanged, EtcSignature, NotCopied, signature_of
 from objstore.cluster.recovery.etc_repair import restore_files
+from objstore.cluster.recovery.kms_key import read_kms_key
 from objstore.cluster.recovery.recovery_key import FILE_NAME as RECOVERY_KEY
 from objstore.cluster.recovery.recovery_key import is_well_formed, read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import SealingSecret
@@ -74,7 +75,8 @@ _log = logging.getLogger("objstore.drives")
 
 
 def directory_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
-    """Yields the secrets with which a directory seals its copies. Raises OSError."""
+    """Yields the secrets with which a directory seals its copies. None depends on a root password, which a thief
+    could guess. Raises OSError."""
     for source in _SECRET_SOURCES:
         yield from source(directory)
 
@@ -84,19 +86,24 @@ def _recovery_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
         yield recovery_secret(key)
 
 
+def _kms_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
+    if key := read_kms_key(directory.etc):
+        yield key
+
+
 def _peers_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
-    if (peers := read_key(directory.etc)) is not None:
+    if (peers := read_key(directory.etc)) is not None and not is_from_root_keys(directory.etc):
         yield SealingSecret("peers", peers.key)
 
 
-def _owner_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
+def _generated_secrets(directory: ClusterDirectory) -> Iterator[SealingSecret]:
     with suppress(ConfigError):  # The node has no proxy, or no users of its own.
         pairs = [pair for pair in AccessKeyFile.open(directory, Fs()).pairs() if pair.is_owners]
-        for pair in sorted(pairs, key=lambda each: not each.is_chosen)[:1]:
-            yield SealingSecret("chosen-owner" if pair.is_chosen else "owner", pair.secret.encode())
+        if pairs and not any(pair.is_chosen for pair in pairs):
+            yield SealingSecret("owner", pairs[0].secret.encode())
 
 
-_SECRET_SOURCES = (_recovery_secrets, _peers_secrets, _owner_secrets)
+_SECRET_SOURCES = (_recovery_secrets, _kms_secrets, _peers_secrets, _generated_secrets)
 
 
 def repair_files(

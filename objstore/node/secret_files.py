@@ -11,7 +11,7 @@ from objstore.cluster.configuration import record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation import secret
 from objstore.cluster.local.self_signed import SelfSignedFiles
-from objstore.cluster.recovery import recovery_key
+from objstore.cluster.recovery import kms_key, recovery_key
 from objstore.cluster.setup.node_layout import SECRET_FILES
 from objstore.cluster.setup.root_key import KEYMASTER_FILE
 from objstore.cluster.trust import rsync_access
@@ -27,6 +27,7 @@ _NAMES = (
     *SECRET_FILES,
     DECLARED_FILE,
     etc_checksums.RECORD_FILE,
+    kms_key.FILE_NAME,
     record.FILE_NAME,
     recovery_key.FILE_NAME,
     rsync_access.SECRETS_FILE,

@@ -136,7 +136,7 @@ def test_the_rules_of_a_bucket_replace_the_default_origins(ours):
 
 
 @pytest.mark.long
-def test_variables_apply_until_a_start_omits_them(container, tmp_path):
+def test_variables_apply_until_a_start_omits_them_unless_they_protect(container, tmp_path):
     (tmp_path / "password").write_text(f"{KEYS[1]}\n")
     (tmp_path / "env").write_text('# The site\nexport MINIO_DOMAIN="s3.test"\n')
     with Webhook() as hook:
@@ -181,8 +181,9 @@ def test_variables_apply_until_a_start_omits_them(container, tmp_path):
         assert root.get("/photos/in/a%20b").body == b"content"
         assert container.client(*KEYS).get("/photos/a").status == 403
         assert not root.get("/photos?location").xml.text
-        assert "access-control-allow-origin" in preflight(container, "/photos/a", "https://other.test")
-        assert root.put("/photos?notification", rule).status == 400
+        is_kept = container.store == "objstore"
+        assert ("access-control-allow-origin" in preflight(container, "/photos/a", "https://other.test")) != is_kept
+        assert root.put("/photos?notification", rule).status == (200 if is_kept else 400)
 
 
 @pytest.mark.long
@@ -253,7 +254,11 @@ def test_a_certs_dir_turns_on_https_and_the_logs_can_be_json(container, tmp_path
         pass
     assert all(json.loads(line) for line in container.output.splitlines())
     assert container.store == "minio" or "https://" not in container.output  # MinIO ignores --quiet beside --json.
-    with container.running("server", tmp_path / "data", **ROOT):
+    shutil.rmtree(certs)
+    if container.store == "objstore":
+        code, output = container.fails("server", tmp_path / "data", **ROOT)
+        assert code == 78 and "OBJSTORE_NO_TLS=true" in output
+    with container.running("server", tmp_path / "data", **ROOT, OBJSTORE_NO_TLS="true"):
         assert container.client(*KEYS).get("/").status == 200
 
 

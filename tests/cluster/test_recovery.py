@@ -121,12 +121,13 @@ def start(nodes, *drives):
 
 
 @pytest.mark.long
-def test_one_node_survives_the_deletion_of_its_directory_while_it_runs(tmp_path, stack, port):
+def test_one_node_survives_the_deletion_of_its_directory_while_it_runs(tmp_path, stack, port, monkeypatch):
     node = Node(tmp_path, stack, "127.0.0.1", port, "--policy", "main:2+2")
     start([node], *"abcd")
     node.fill()
     for name in "abcd":
         node.wait_until_copied(f"{name}/{LINKED_DATA}")
+    monkeypatch.setenv("OBJSTORE_RECOVERY_KEY", read_recovery_key(node.directory.etc))
     shutil.rmtree(node.directory.etc)
     node.lose_directory()
     for old, new in ("a", "x"), ("b", "a"), ("c", "away"):
@@ -153,13 +154,12 @@ def test_the_generated_secret_key_that_up_prints_is_enough(tmp_path, stack, port
 
 @pytest.mark.long
 def test_each_secret_that_a_peer_names_is_enough(peers, monkeypatch):
-    secrets = {name: os.environ[name] for name in ("OBJSTORE_CLUSTER_SECRET", "OBJSTORE_SECRET_KEY")}
-    secrets["OBJSTORE_RECOVERY_KEY"] = read_recovery_key(peers[2].directory.etc)
-    for name in (*secrets, "OBJSTORE_ACCESS_KEY"):
-        monkeypatch.delenv(name, raising=False)
+    secrets = [("OBJSTORE_CLUSTER_SECRET", os.environ["OBJSTORE_CLUSTER_SECRET"])] * 2
+    secrets.append(("OBJSTORE_RECOVERY_KEY", read_recovery_key(peers[2].directory.etc)))
+    monkeypatch.delenv("OBJSTORE_CLUSTER_SECRET")
     for node in peers:
         node.lose_directory()
-    for node, (name, value) in zip(peers, secrets.items(), strict=True):
+    for node, (name, value) in zip(peers, secrets, strict=True):
         with monkeypatch.context() as patch:
             patch.setenv(name, value)
             node.launch("d1", "d2")
@@ -171,7 +171,7 @@ def test_each_secret_that_a_peer_names_is_enough(peers, monkeypatch):
 
 @pytest.mark.long
 @pytest.mark.parametrize("has_backup", [False, True], ids=["drives", "backup"])
-def test_all_nodes_lose_their_directories_at_once(peers, monkeypatch, has_backup):
+def test_all_nodes_lose_their_directories_at_once(peers, has_backup):
     before = members.read(peers[0].directory.etc)
     for node in peers:
         node.stop()
@@ -181,8 +181,6 @@ def test_all_nodes_lose_their_directories_at_once(peers, monkeypatch, has_backup
             shutil.copytree(node.root / "backup", node.directory.etc)
         for old, new in ("d1", "x"), ("d2", "d1"):
             os.rename(node.root / old, node.root / new)
-    monkeypatch.delenv("OBJSTORE_ACCESS_KEY")
-    monkeypatch.delenv("OBJSTORE_SECRET_KEY")
     start(peers, "d1", "x")
     for node in peers:
         node.check()

@@ -48,6 +48,9 @@ def test_a_store_generates_its_keys_and_needs_the_variables_once_it_has_had_them
     new_container(tmp_path)
     with container.running(*words, **ROOT):
         assert [container.client(*each).get("/private").status for each in (generated, KEYS)] == [403, 200]
+        assert objstore("user", "secret", first, KEYS[0])[0] == 1
+        shown = json.loads(objstore("env", first, "--json")[1])
+        assert container.client(shown["access_key"], shown["secret_key"]).get("/private").status == 200
 
     new_container(tmp_path)
     code, output = container.fails(*words, **UNSET)

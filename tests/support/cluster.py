@@ -27,8 +27,10 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
+from unittest import mock
 from urllib.parse import quote, urlsplit
 
+from objstore.cli.cluster.options import owner_key
 from objstore.cli.main import main
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.setup.init import InitPlan
@@ -212,7 +214,11 @@ class Cluster:
         assert self._process is None or self._process.poll() is not None, "running already"
         words = [*self._up, self.directory.root, *options]
         _started.add(self)
-        with open(self.output_file, "wb") as output, warnings.catch_warnings():
+        with (
+            open(self.output_file, "wb") as output,
+            warnings.catch_warnings(),
+            mock.patch.dict(os.environ, self._root_keys()),
+        ):
             if self.program == TODAY and not self.within:
                 self._process = warm.start(words, output.fileno())
                 return self._process
@@ -227,6 +233,13 @@ class Cluster:
                 preexec_fn=functools.partial(current.die_with_parent, os.getpid()),
             )
         return self._process
+
+    def _root_keys(self) -> dict[str, str]:
+        """Returns the variables for the keys that the test has given to set_owner_key(), which every start needs."""
+        pair = owner_key.stored_pair(self.directory)
+        if pair is None or not pair.secret or any(name in os.environ for name, _ in owner_key.VARIABLES):
+            return {}
+        return dict(zip(owner_key.VARIABLES[0], (pair.id, pair.secret), strict=True))
 
     def wait_ready(self) -> None:
         """Waits until every process is ready, except those of stopped nodes."""

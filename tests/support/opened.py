@@ -25,6 +25,7 @@ from tests.support.cluster import PATIENCE_S, Cluster, until
 from tests.support.namespaces import Network, why_not
 
 SPREAD_S = 10 * PATIENCE_S
+ROOT_KEYS = "MINIO_ROOT_USER=the-owner", "MINIO_ROOT_PASSWORD=a secret for this test"
 FAST_REPAIR = [
     f"{daemon}.interval=8"
     for daemon in ("account-replicator", "container-replicator", "object-replicator", "object-reconstructor")
@@ -55,8 +56,14 @@ class Host(Cluster):
         (drive,) = self.drives(1)
         self.directory = type(self.directory)(drive / ".objstore")
         self.directory.root.mkdir(parents=True)
-        keys = "MINIO_ROOT_USER=the-owner", "MINIO_ROOT_PASSWORD=a secret for this test"
-        self.within = (*self.within, "env", *keys, f"HOME={drive.parent}", "MINIO_BROWSER=off", "OBJSTORE_PART_POWER=4")
+        self.within = (
+            *self.within,
+            "env",
+            *ROOT_KEYS,
+            f"HOME={drive.parent}",
+            "MINIO_BROWSER=off",
+            "OBJSTORE_PART_POWER=4",
+        )
         # Cluster appends the directory, and this option ignores one that has no certificates.
         self._up = ("server", drive, "--address", "127.0.0.1:9000", "--config-dir")
         return self.start()
@@ -77,6 +84,8 @@ class Host(Cluster):
     def join(self, first: Host, drive_count: int = 1) -> Host:
         """Joins without starting. The first token opens the cluster."""
         token = first.run("node", "token", "--yes").strip()
+        if ROOT_KEYS[0] in first.within:
+            self.within = (*self.within, "env", *ROOT_KEYS)
         words = "--token", token, "--dir", self.directory.root, "--proxy-workers", 1, "--no-up"
         code, output, error = self.objstore("join", f"{first.ip}:6199", *words, "--drives", *self.drives(drive_count))
         assert code == 0, output + error

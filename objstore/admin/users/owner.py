@@ -1,7 +1,7 @@
 """The cluster's owner: one user who has the buckets of the first account and also administers the cluster.
 
 `objstore up` creates this user with a new single-machine cluster, and whenever it is given an access key of the
-operator's choice. That key is the owner_key line of the proxy's file (middleware/auth/tempauth/access_keys.py).
+operator's choice. The owner_key line of the proxy's file has a verifier of it (middleware/auth/tempauth/root_keys.py).
 
 Each node is started with the same access key and derives the same lines from it. A node that is started with another
 key publishes its lines like any edit of its file (admin/configuration/credentials.py).
@@ -10,6 +10,7 @@ key publishes its lines like any edit of its file (admin/configuration/credentia
 from __future__ import annotations
 
 import hmac
+from dataclasses import replace
 
 from objstore.admin import journal
 from objstore.admin.users.access_key_file import AccessKeyFile
@@ -17,6 +18,7 @@ from objstore.admin.users.operations import new_key
 from objstore.admin.users.user_file import NewUser, UserError, UserFile, locked
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
+from objstore.middleware.auth.tempauth import root_keys
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
 from objstore.middleware.auth.tempauth.access_keys import CLUSTER_OWNER, KeyPair, cluster_key
 from objstore.middleware.auth.tempauth.users import ADMIN
@@ -38,11 +40,16 @@ def set_owner_key(directory: ClusterDirectory, pair: KeyPair, author: str) -> No
     """Makes `pair` the owner's access key, and creates the owner if necessary. The same pair changes nothing.
 
     A different pair also replaces the user's own key, which ends the tokens that were obtained with the previous pair.
+    The secret is not stored, so only this process and those that it forks accept the pair.
     Raises UserError, ConfigError, LockTimeout or OSError.
     """
+    line = replace(pair, verifier=root_keys.hold(pair.id, pair.secret))
     with locked(directory):
         keys = AccessKeyFile.open(directory, Fs())
-        if pair in keys.lines() and keys.has_user(OWNER):
+        if keys.has_user(OWNER) and line in keys.lines():
+            return
+        if keys.has_user(OWNER) and pair in keys.lines():  # Release 0.6 has stored this secret.
+            keys.put(line)
             return
         other = next((each for each in keys.pairs() if each.id == pair.id and not each.is_chosen), None)
         if other is not None:
@@ -52,14 +59,14 @@ def set_owner_key(directory: ClusterDirectory, pair: KeyPair, author: str) -> No
         if is_ordinary and not any(each.is_chosen for each in keys.lines()):
             # That user's access keys would gain the owner's rights.
             raise UserError(f"the user {OWNER} exists and is not in {RESELLER_ADMIN}; remove the user or add the group")
-        user = NewUser(_ACCOUNT, _NAME, _derived_key(directory, pair), _GROUPS)
+        user = NewUser(_ACCOUNT, _NAME, _derived_key(directory, line.verifier), _GROUPS)
         # The pair is written last, so that the next start repeats both steps after a crash between them.
         users.put(user)
-        AccessKeyFile.open(directory, Fs()).put(pair)
+        AccessKeyFile.open(directory, Fs()).put(line)
     journal.note(directory, author, "up", f"OBJSTORE_ACCESS_KEY={pair.id}")
 
 
-def _derived_key(directory: ClusterDirectory, pair: KeyPair) -> str:
+def _derived_key(directory: ClusterDirectory, verifier: str) -> str:
     """Returns the owner's key for the Swift API. It must be the same on all nodes, because tokens are bound to it."""
-    text = f"objstore key of the owner\0{pair.id}\0{pair.secret}"
+    text = f"objstore key of the owner\0{verifier}"
     return hmac.digest(cluster_key(load_cluster(directory.etc).secrets), text.encode(), "sha256").hex()[:_KEY_DIGITS]

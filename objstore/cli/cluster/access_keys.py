@@ -24,7 +24,12 @@ def run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> i
         what = "ACCOUNT:USER" if arguments.action == "add-key" else "the ID of an access key"
         raise CommandError(f"objstore user {arguments.action} needs {what}", code=USAGE)
     if arguments.action == "secret":
-        secret = users.secret(arguments.user)
+        if not (secret := users.secret(arguments.user)):
+            raise CommandError(
+                f"the secret of {arguments.user} comes from a variable and is not stored; objstore env shows other "
+                "keys of the owner",
+                code=FAILED,
+            )
         terminal.note(secret=secret)
         terminal.say(secret)
         return OK

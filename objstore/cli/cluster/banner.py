@@ -116,6 +116,9 @@ def _keys(user: User, pairs: Sequence[KeyPair], command: str, where: str, *, sho
     """Yields the user's access key, or the login for the Swift API if the user has no access key."""
     if pairs:
         yield f"  access key {pairs[0].id}"
+        if pairs[0].is_chosen and not shows_key:
+            yield "  secret key (that of the variable, which is not stored)"
+            return
         label, secret, lookup = "secret key", pairs[0].secret, f"secret --cluster {where} {shlex.quote(pairs[0].id)}"
     else:
         yield f"  user       {user.identity}"

@@ -33,10 +33,10 @@ def main_user(directory: ClusterDirectory) -> User | None:
 
 
 def pairs_of(directory: ClusterDirectory, user: User) -> list[KeyPair]:
-    """Returns the user's valid access keys: first the one that the operator chose, and then the default key."""
+    """Returns the user's valid access keys whose secrets this process has: first the root keys, then the default."""
     pairs = AccessKeyFile.open(directory, Fs()).pairs()
     valid = (pair for pair in pairs if pair.identity == user.identity and pair.is_valid(time.time()))
-    return sorted(valid, key=lambda pair: not pair.is_chosen)
+    return sorted((pair for pair in valid if pair.secret), key=lambda pair: not pair.is_chosen)
 
 
 def certificate_to_trust(server: ServerFile) -> str:

@@ -9,7 +9,8 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from objstore.cli.cluster.options import owner_key
+from objstore.cli.cluster.options import kms_key, owner_key
+from objstore.cli.cluster.options.kms_key import RECOVERY_VARIABLE
 from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
 from objstore.cli.environment import secret
 from objstore.cli.terminal import CommandError, Terminal
@@ -32,15 +33,14 @@ from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import expendable
 
-RECOVERY_VARIABLE = "OBJSTORE_RECOVERY_KEY"
 _VARIABLES = {
+    "kms": kms_key.VARIABLE,
     "peers": SECRET_VARIABLE,
     "chosen-owner": "OBJSTORE_SECRET_KEY",
     "owner": "OBJSTORE_SECRET_KEY",
     "recovery": RECOVERY_VARIABLE,
 }
 """The variables for each kind of secret, beginning with the one that the operator most likely has."""
-_STRONG_BYTES = 16
 _RECOVERY_S, _START_S = 10.0, 2.0
 """How long a hung drive delays a recovery, and an ordinary start."""
 
@@ -82,13 +82,18 @@ def restore_damaged(directory: ClusterDirectory, drives: Sequence[Path], termina
             raise CommandError(*failed)
 
 
-def announce_recovery_key(directory: ClusterDirectory, terminal: Terminal, *, shows_key: bool) -> None:
-    """Creates the recovery key if there is none, and then says what to keep, unless the drives are folders in DIR."""
+def announce_recovery_key(
+    directory: ClusterDirectory, terminal: Terminal, *, shows_key: bool, is_changed: bool = False
+) -> None:
+    """Creates the recovery key if there is none, and then says what to keep, unless the drives are folders in DIR.
+
+    is_changed: A secret that the operator may have kept no longer opens the copies, so the advice is repeated.
+    """
     try:
-        if read_recovery_key(directory.etc):
+        if (key := read_recovery_key(directory.etc)) and not is_changed:
             return
-        key = create_recovery_key(directory.etc, Fs())
-        kinds = {each.kind: len(each.value) for each in directory_secrets(directory)}
+        key = key or create_recovery_key(directory.etc, Fs())
+        kinds = {each.kind for each in directory_secrets(directory)}
         if not drive_places.has_outside_drives(directory, drive_places.node_places(directory)):
             return
     except OSError, ConfigError:  # A full directory must start, and the start reports invalid files.
@@ -98,18 +103,20 @@ def announce_recovery_key(directory: ClusterDirectory, terminal: Terminal, *, sh
         f"Every drive carries an encrypted copy of the configuration. To recover from the loss of {directory.root},"
     )
     terminal.say("you need the drives and one of these secrets. Keep it away from this machine:")
+    if "kms" in kinds:
+        terminal.say(f"  the key in {kms_key.VARIABLE}")
     if "peers" in kinds:
         terminal.say(f"  the cluster secret ({SECRET_VARIABLE})")
-    if kinds.keys() & {"owner", "chosen-owner"}:
+    if "owner" in kinds:
         terminal.say("  the owner's secret key (OBJSTORE_SECRET_KEY)")
     shown = key if shows_key else f"(not a terminal; show it with: {command})"
     terminal.say(
         f"  {'this node' if presence.exists(directory.members_file) else 'this cluster'}'s recovery key {shown}"
     )
-    if kinds.get("chosen-owner", _STRONG_BYTES) < _STRONG_BYTES:
+    if is_changed:
         terminal.report_problem(
-            f"warning: the owner's secret key has fewer than {_STRONG_BYTES} characters; someone who steals a drive "
-            "could guess it, and would then have all keys of the cluster"
+            f"warning: the owner's secret key no longer restores {directory.root} from the drives; keep the recovery "
+            f"key, which this command shows: {command}"
         )
 
 
@@ -259,6 +266,8 @@ def _given_secrets(environ: Mapping[str, str]) -> list[SealingSecret]:
     found = []
     if key := secret(environ, RECOVERY_VARIABLE):
         found.append(recovery_secret(key))
+    if sealing_key := kms_key.given_key(environ):
+        found.append(sealing_key)
     if text := given_secret(environ):
         found.append(SealingSecret("peers", PeerKey.derive(text).key))
     if key := _owners_secret(environ):
@@ -274,7 +283,7 @@ def _owners_secret(environ: Mapping[str, str]) -> str:
 
 
 def _wrong_secret(error: WrongSecret, environ: Mapping[str, str], situation: str) -> str:
-    is_given = secret(environ, RECOVERY_VARIABLE) or given_secret(environ) or _owners_secret(environ)
+    is_given = any(each.kind in error.kinds for each in _given_secrets(environ))
     cause = "the given secrets do not open it" if is_given else "no secret was given to open it"
     variables = ", or ".join(name for kind, name in _VARIABLES.items() if kind in error.kinds)
     return (

@@ -6,6 +6,7 @@ import argparse
 
 from objstore.admin import journal
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default, existing_directory
+from objstore.cli.minio.directory_place import DirectoryPlace
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cluster.recovery.recovery_key import create_recovery_key, read_recovery_key
 from objstore.node.drive_keeper import keep_now
@@ -40,4 +41,6 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     journal.note(directory, journal.current_author(terminal.environ), "recovery-key", "--new")
     for problem in keep_now(directory):
         terminal.report_problem(problem)
+    if directory.is_disposable:  # A new container needs the key that the drives carry.
+        DirectoryPlace(directory).record(terminal.report_problem)
     return OK

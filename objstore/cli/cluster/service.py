@@ -7,11 +7,13 @@ import grp
 import os
 import pwd
 import re
+import shlex
 import sys
 from collections.abc import Mapping
 from pathlib import Path
 
 from objstore.cli.cluster.arguments import add_directory, existing_directory
+from objstore.cli.cluster.options import owner_key
 from objstore.cli.terminal import OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_servers
@@ -64,7 +66,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     except OSError as error:
         raise CommandError(f"{path}: cannot be written ({error.strerror})") from None
     terminal.note(path=str(path))
-    _say_next_steps(service, path, lock.is_held(directory.run), terminal)
+    _say_next_steps(service, path, directory, terminal)
     return OK
 
 
@@ -120,14 +122,19 @@ def _is_same_service(old: str, new: str) -> bool:
     return old.startswith(HEAD) and pattern.findall(old) == pattern.findall(new)
 
 
-def _say_next_steps(service: NodeService, path: Path, is_running: bool, terminal: Terminal) -> None:
+def _say_next_steps(service: NodeService, path: Path, directory: ClusterDirectory, terminal: Terminal) -> None:
     account = service.account
     terminal.say(f"Wrote {path}. The service runs {service.directory} as {account.user if account else 'your user'}.")
     if account is not None and account.user == "root":
         terminal.say("To run it as another user, give the directory and its drives to that user, and install it again.")
-    if is_running:
+    if lock.is_held(directory.run):
         terminal.say("The node is running. Stop it with `objstore down` before you start the service.")
     systemctl = "systemctl" if account else "systemctl --user"
+    if pair := owner_key.stored_pair(directory):
+        terminal.say(f"Every start needs the root keys. Run `{systemctl} edit {service.name}`, and add these lines:")
+        terminal.say("  [Service]")
+        terminal.say(f"  Environment={shlex.quote(f'OBJSTORE_ACCESS_KEY={pair.id}')}")
+        terminal.say("  Environment=OBJSTORE_SECRET_KEY_FILE=/path/of/a/file/with/the/secret/key")
     terminal.say("To start the service now and at every boot, run:")
     terminal.say(f"  {systemctl} daemon-reload")
     terminal.say(f"  {systemctl} enable --now {service.name}")

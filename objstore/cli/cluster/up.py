@@ -8,7 +8,7 @@ import logging
 import os
 import shlex
 import sys
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -18,20 +18,32 @@ from objstore.cli.cluster import init, recovery, traffic
 from objstore.cli.cluster.address_wait import wait_for_addresses
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.banner import banner, banner_fields
-from objstore.cli.cluster.options import initial_buckets, log_options, owner_key, peers, tls_options, website_options
+from objstore.cli.cluster.options import (
+    derived_secret,
+    initial_buckets,
+    kept_options,
+    kms_key,
+    log_options,
+    owner_key,
+    peers,
+    tls_options,
+    website_options,
+)
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.cluster.options.initial_buckets import BucketCreation, InitialBucket, StartStep
 from objstore.cli.cluster.ring_changes import as_command_errors
 from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
-from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
 from objstore.cluster.etc_checksums import damaged_files
 from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.rebalance.coordinator import RingCoordinator
+from objstore.cluster.recovery.kms_key import FILE_NAME as KMS_FILE
 from objstore.cluster.setup import addresses, console_file, linked_drives
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import IniEntry
+from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.node import (
     agent,
     config_follower,
@@ -68,12 +80,12 @@ Existing data is never overwritten. If DIR already contains a cluster, up starts
 ignores the options that describe a new cluster. SIGHUP reloads the configuration without dropping requests.
 
 If DIR was lost, the same command restores it from the drives, in any order and at any mount points. This needs one of
-OBJSTORE_SECRET_KEY (the owner's secret key), OBJSTORE_CLUSTER_SECRET and OBJSTORE_RECOVERY_KEY.
+OBJSTORE_RECOVERY_KEY, OBJSTORE_CLUSTER_SECRET and OBJSTORE_SECRET_KEY (the secret key that up has generated).
 
 Every option can also be set as a variable, such as OBJSTORE_PORT for --port. OBJSTORE_BIND, OBJSTORE_PORT,
 --console-bind and --console-port also change an existing cluster. OBJSTORE_ACCESS_KEY and OBJSTORE_SECRET_KEY (or their
-_FILE forms, or MINIO_ROOT_USER and MINIO_ROOT_PASSWORD) set the key of the cluster's owner. Only objstore server reads
-MinIO's other variables.
+_FILE forms, or MINIO_ROOT_USER and MINIO_ROOT_PASSWORD) set the key of the cluster's owner. It is not stored, so every
+later start needs them too. Only objstore server reads MinIO's other variables.
 """
 _GRACE_S = 1.3
 """The time for a process without requests to exit."""
@@ -122,12 +134,19 @@ def run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declarat
     tls_options.check(arguments)
     if arguments.log_format == "json" and arguments.log == "stdout":
         terminal = log_options.with_json_problems(terminal)
-    if declaration is None and (unread := owner_key.other_minio_variables(terminal.environ)):
+    directory = directory_or_default(arguments, terminal.environ)
+    if declaration is None and (unread := _unread_variables(directory, terminal.environ)):
         terminal.report_problem(
             f"warning: up does not read {', '.join(unread)}; use objstore server for MinIO's variables"
         )
-    with log_options.applied(arguments, directory_or_default(arguments, terminal.environ)):
+    with log_options.applied(arguments, directory):
         return _run(arguments, terminal, declaration)
+
+
+def _unread_variables(directory: ClusterDirectory, environ: Mapping[str, str]) -> list[str]:
+    is_sealed = presence.is_usable_file(directory.etc / KMS_FILE)
+    names = owner_key.other_minio_variables(environ)
+    return [name for name in names if not (is_sealed and name.removesuffix("_FILE") == kms_key.VARIABLE)]
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declaration | None) -> int:
@@ -136,16 +155,21 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
         raise CommandError(directory.describe_absence())
     lone_secret = owner_key.lone_secret(terminal.environ)
     pair = None if lone_secret else owner_key.chosen_pair(terminal.environ)
-    is_restored = False
-    if not (directory.exists and lock.is_held(directory.run)):
+    is_restored, is_stopped = False, not (directory.exists and lock.is_held(directory.run))
+    replaces_minio = "replaces_minio" in arguments
+    if is_stopped:
         _finish_opening(directory)
         is_restored = recovery.recover(directory, arguments.drives or (), terminal, has_peers=bool(arguments.peers))
-    if lone_secret and not owner_key.is_owners_secret(directory, lone_secret):
-        pair = owner_key.chosen_pair(terminal.environ)  # A new secret key needs an access key, so this refuses it.
-    if pair is None and not lone_secret and not (directory.exists and lock.is_held(directory.run)):
-        owner_key.refuse_missing_pair(directory, replaces_minio="replaces_minio" in arguments)
-    if arguments.peers and (code := peers.prepare(directory, arguments, terminal, is_restored=is_restored)) is not None:
-        return code
+    if lone_secret and (owner_key.stored_pair(directory) or not owner_key.is_generated_secret(directory, lone_secret)):
+        pair = owner_key.chosen_pair(terminal.environ)  # Any other secret key needs an access key, so this refuses it.
+    if is_stopped:
+        kms_key.require(directory, terminal.environ)
+        if pair is None:
+            owner_key.refuse_missing_pair(directory, replaces_minio=replaces_minio)
+    if arguments.peers:
+        with derived_secret.applied(directory, pair if replaces_minio else None, terminal) as with_secret:
+            if (code := peers.prepare(directory, arguments, with_secret, is_restored=is_restored)) is not None:
+                return code
     if not directory.exists:
         init.make(directory, arguments)
         owner_key.store(directory, pair, terminal.environ, needs_owner=True)
@@ -163,8 +187,10 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
     mark_earlier_removals(directory)
     if is_restored:
         owner_key.warn_if_other(directory, pair, terminal.report_problem)
-    owner_key.store(directory, pair, terminal.environ)
+    has_lost_secret = _store_root_keys(directory, pair, terminal)
     initial_buckets.check_possible(directory, arguments.buckets)
+    if "is_for_import" not in arguments:
+        kept_options.apply(directory, arguments, terminal.report_problem)
     _move_addresses(directory, arguments)
     has_daemons, has_console = not arguments.no_daemons, not arguments.no_console
     if not wait_for_addresses(directory, terminal, has_console=has_console):
@@ -174,10 +200,12 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
     if has_console:
         _make_console(directory, arguments, terminal)
     tls_options.apply(directory, arguments)
+    if replaces_minio:
+        kept_options.require_certificate(directory)
     website_options.apply(directory, arguments)
     start_steps = declaration.apply(directory, terminal.report_problem) if declaration else []
     shows_key = arguments.show_key or (terminal.shows_secrets and not arguments.quiet)
-    recovery.announce_recovery_key(directory, terminal, shows_key=shows_key)
+    recovery.announce_recovery_key(directory, terminal, shows_key=shows_key, is_changed=has_lost_secret)
 
     def greet() -> None:
         if declaration and declaration.announce:
@@ -359,6 +387,15 @@ def _gated(server: ServerFile, directory: ClusterDirectory) -> ServerFile:
         return server
     entry = IniEntry("pending_path", str(directory.buckets_pending), server.ini.path, 0)
     return replace(server, ini=replace(server.ini, defaults={**server.ini.defaults, entry.key: entry}))
+
+
+def _store_root_keys(directory: ClusterDirectory, pair: KeyPair | None, terminal: Terminal) -> bool:
+    """Returns whether the owner's secret key has restored the directory until now, and the operator needs another."""
+    earlier = owner_key.stored_pair(directory)
+    owner_key.store(directory, pair, terminal.environ)
+    if directory.root.name.startswith(ON_DRIVE):  # The drives carry their key, or a variable seals them.
+        return False
+    return not (earlier and earlier.verifier) and owner_key.stored_pair(directory) is not None
 
 
 def _finish_opening(directory: ClusterDirectory) -> None:

@@ -56,8 +56,8 @@ def use(
             declaration.settings[setting] = checked(setting, "--certs-dir", str(folder))
         return {"OBJSTORE_TLS_CERT": str(certificate), "OBJSTORE_TLS_KEY": str(key)}
     if arguments.certs_dir or pairs_below(str(folder)):
-        warn(f"warning: {folder} has no readable {CERTIFICATE_FILE}, so the servers use plain HTTP")
-    return {"OBJSTORE_NO_TLS": "true"}
+        warn(f"warning: {folder} has no readable {CERTIFICATE_FILE}, so it does not turn on HTTPS")
+    return {}  # A store that has served HTTPS keeps the paths of its certificate.
 
 
 def _trust(folder: Path, warn: Callable[[str], None]) -> None:

@@ -10,10 +10,9 @@ from functools import partial
 from pathlib import Path
 
 from objstore.cli.cluster import init, up
-from objstore.cli.cluster.options import log_options, owner_key
+from objstore.cli.cluster.options import kms_key, log_options, owner_key
 from objstore.cli.cluster.options.initial_buckets import InitialBucket
-from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
-from objstore.cli.cluster.recovery import RECOVERY_VARIABLE
+from objstore.cli.cluster.options.peers import given_secret
 from objstore.cli.environment import option_value, parse_with_variables, secret
 from objstore.cli.minio import certs_folder, directory_place, openid, ready_lines, settings, takeover, volumes
 from objstore.cli.minio.equivalents import warning_for
@@ -23,10 +22,12 @@ from objstore.cli.minio.volumes import MinioVolumes
 from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.policies.guarantees import scheme_text
+from objstore.cluster.recovery.kms_key import store_kms_key
 from objstore.config.server import ROLE_PORTS
 from objstore.core.policy import ErasureScheme
 from objstore.erasure.library import unavailable_reason
 from objstore.runtime.disk import presence
+from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import current
 
 EXAMPLE = """\
@@ -39,9 +40,10 @@ MINIO_ROOT_USER and MINIO_ROOT_PASSWORD set the root keys, and every later start
 new store generates its keys, which objstore env shows.
 
 The command runs objstore up in the foreground with MinIO's defaults. The drives alone are enough for the next start,
-so they hold the cluster's secrets unless --dir is given. Other commands accept a drive as DIR. The command reads
-MinIO's common variables and those of objstore up, and warns of every other MINIO_* variable. Each folder on a drive
-becomes a bucket. Flags may also precede the word server, and a link to objstore named minio runs this command.
+so they reveal the cluster's secrets unless MINIO_KMS_SECRET_KEY seals them or --dir is given. Other commands accept a
+drive as DIR. The command reads MinIO's common variables and those of objstore up, and warns of every other MINIO_*
+variable. A start that omits a variable keeps the protection that it gave. Each new folder on a drive becomes a bucket.
+Flags may also precede the word server, and a link to objstore named minio runs this command.
 
 On drives with MinIO's data, set OBJSTORE_IMPORT_MINIO=true. The first start then copies the data into a hidden folder
 on each drive before it serves, and leaves MinIO's files unchanged. The value partial accepts that something cannot be
@@ -122,15 +124,18 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     given = _volumes(arguments, variables)
     named = given.own_drives(option_value(terminal.environ, "OBJSTORE_PEER_NAME"))
     drives, pending_import = takeover.plan(named, terminal, has_peers=bool(given.peers))
-    place = None if arguments.dir else directory_place.place_for(drives, terminal.environ)
-    directory = place.directory if place else ClusterDirectory.named(arguments.dir)
 
     # The translation of each option of `up` is its variable, which also applies to an existing cluster.
     environ = {"OBJSTORE_LOG": "stdout", **{name: value for name, value in terminal.environ.items() if value}}
+    environ |= {kms_key.VARIABLE: variables.exact(kms_key.VARIABLE), f"{kms_key.VARIABLE}_FILE": ""}
     environ |= _keys(variables, environ, warn, has_peers=bool(given.peers), takes_over=pending_import is not None)
-    if place and place.recovery_key and not secret(environ, RECOVERY_VARIABLE):
-        environ[RECOVERY_VARIABLE] = place.recovery_key
-    environ |= _addresses(arguments, variables, environ, given.port)
+    sealing_key = kms_key.given_key(environ)
+    place = None if arguments.dir else directory_place.place_for(drives, environ)
+    directory = place.directory if place else ClusterDirectory.named(arguments.dir)
+    if place and place.recovery_key and not secret(environ, kms_key.RECOVERY_VARIABLE):
+        environ[kms_key.RECOVERY_VARIABLE] = place.recovery_key
+    addresses, stated_addresses = _addresses(arguments, variables, environ, given.port)
+    environ |= addresses
     declaration = settings.declaration_of(variables)
     declaration.dual_stack_roles.add("proxy-server")
     # MinIO takes 0.0.0.0 and [::] literally for its console, but not for its API.
@@ -140,26 +145,37 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     environ |= _cluster(variables, given, environ, warn)
     environ |= {"OBJSTORE_QUIET": "true"} if arguments.quiet else {}
     environ |= {"OBJSTORE_LOG_FORMAT": "json"} if arguments.json else {}
-    environ |= {} if variables.is_on("MINIO_BROWSER", True) else {"OBJSTORE_NO_CONSOLE": "true"}
+    if not variables.is_on("MINIO_BROWSER", True):
+        environ["OBJSTORE_NO_CONSOLE"] = "true"
+    elif variables.text("MINIO_BROWSER"):
+        environ.setdefault("OBJSTORE_NO_CONSOLE", "false")
     parser = argparse.ArgumentParser(prog="objstore up")
     up.add_arguments(parser)
     options = parse_with_variables(parser, [str(directory.root), "--drives", *map(str, drives)], environ)
-    options.replaces_minio = True
+    options.replaces_minio, options.stated_addresses = True, stated_addresses
 
-    if not options.quiet:
-        declaration.announce = partial(
-            ready_lines.announce,
+    def announce() -> None:
+        ready_lines.announce(
             directory,
             terminal.stderr,
-            api_url=variables.text("MINIO_SERVER_URL"),
-            console_url=variables.text(settings.CONSOLE_URL),
-            has_console=not options.no_console,
+            api_url=api_url,
+            console_url=console_url,
+            has_console=not options.no_console,  # The start may have kept the console off.
             is_json=options.log_format == "json",
         )
+
+    api_url, console_url = variables.text("MINIO_SERVER_URL"), variables.text(settings.CONSOLE_URL)
+    declaration.announce = None if options.quiet else announce
     options.quiet |= arguments.anonymous
-    declaration.prepare = partial(place.record, warn) if place else None
-    if place and "encryption.encrypt" in declaration.settings:
-        warn("warning: the drives also hold the key of the encrypted objects; keep it on another volume with --dir")
+    if place:
+        declaration.prepare = partial(place.record, warn)
+    elif sealing_key:
+        declaration.prepare = partial(store_kms_key, directory.etc, sealing_key, Fs())
+    if place and not sealing_key and "encryption.encrypt" in declaration.settings:
+        warn(
+            f"warning: the drives also hold the key of the encrypted objects; seal it with {kms_key.VARIABLE}, or keep "
+            "it on another volume with --dir"
+        )
     openid.declare(variables, declaration, warn)
     folders = map(InitialBucket, volumes.folder_buckets(named, warn, has_peers=bool(given.peers)))
     buckets = [*folders, *settings.default_buckets(variables, declaration), *options.buckets]
@@ -181,7 +197,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 def _keys(
     variables: MinioVariables, environ: Mapping[str, str], warn: Warn, *, has_peers: bool, takes_over: bool
 ) -> dict[str, str]:
-    """Returns the variables for the owner's keys, and for the secret that the peers derive from them.
+    """Returns the variables for the owner's keys.
 
     Without any, `up` generates the keys of a new cluster. Raises CommandError.
     """
@@ -194,9 +210,8 @@ def _keys(
     files = {f"{_ACCESS_KEY}_FILE": str(SECRETS / "access_key"), f"{_SECRET_KEY}_FILE": str(SECRETS / "secret_key")}
     if pair is None and all(map(presence.is_reachable, files.values())):
         pair = owner_key.chosen_pair(files)
-    needs_secret = has_peers and not given_secret(environ)
     if pair is None:
-        if needs_secret:
+        if has_peers and not given_secret(environ):  # The peers derive their secret from the keys.
             raise CommandError(f"several hosts need the same root keys; set {owner_key.MINIO_PAIR} on each")
         if takes_over:
             raise CommandError(
@@ -206,18 +221,18 @@ def _keys(
         return {}
     if pair.secret == owner_key.WELL_KNOWN_KEY:
         warn(f"warning: the root keys are the well-known defaults; choose others in {owner_key.MINIO_PAIR}")
-    found = {_ACCESS_KEY: pair.id, _SECRET_KEY: pair.secret} | dict.fromkeys(files, "")
-    if needs_secret:
-        found[SECRET_VARIABLE] = f"the root keys\n{pair.id}\n{pair.secret}\n."
-    return found
+    return {_ACCESS_KEY: pair.id, _SECRET_KEY: pair.secret} | dict.fromkeys(files, "")
 
 
 def _addresses(
     arguments: argparse.Namespace, variables: MinioVariables, environ: Mapping[str, str], url_port: int
-) -> dict[str, str]:
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Returns the variables for the addresses, and the hosts that this start states, by their option of `up`."""
     found = {
         name: option_value(environ, f"OBJSTORE_{name}") for name in ("BIND", "PORT", "CONSOLE_BIND", "CONSOLE_PORT")
     }
+    # The image sets OBJSTORE_BIND to all addresses, so that value is no decision of the operator's.
+    stated = {name for name in ("BIND", "CONSOLE_BIND") if found[name] not in ("", _EVERYWHERE)}
     for prefix, flag, value in (
         ("", "--address", arguments.address),
         ("CONSOLE_", "--console-address", arguments.console_address),
@@ -226,11 +241,12 @@ def _addresses(
         fallback = variables.text(variable)
         if value or fallback:
             found[f"{prefix}BIND"], found[f"{prefix}PORT"] = _address(flag if value else variable, value or fallback)
+            stated.add(f"{prefix}BIND")
     found["BIND"] = found["BIND"] or _EVERYWHERE
     found["PORT"] = found["PORT"] or str(url_port or _PORT)
     # Beside another port of the API, 9001 may belong to a second server.
     found["CONSOLE_PORT"] = found["CONSOLE_PORT"] or (str(_CONSOLE_PORT) if found["PORT"] == str(_PORT) else "")
-    return {f"OBJSTORE_{name}": value for name, value in found.items()}
+    return {f"OBJSTORE_{name}": value for name, value in found.items()}, {name.lower(): found[name] for name in stated}
 
 
 def _address(source: str, text: str) -> tuple[str, str]:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from objstore.cli.minio.directory_place import recovery_key_on
 from objstore.cli.terminal import FAILED, CommandError
-from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
+from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery.drive_copies import EtcSnapshot
 from objstore.cluster.recovery.recovery_key import recovery_secret
 from objstore.cluster.recovery.sealed_copy import read_copy
@@ -45,11 +45,10 @@ def _problem(directory: ClusterDirectory, data: Path) -> str:
         copy = read_copy(data)
         if copy is None or copy.header.digest != EtcSnapshot.take(directory.etc).header.digest:
             return "it has no current copy of the configuration"
-        if directory.is_disposable:
-            secrets = [recovery_secret(key) for key in [recovery_key_on(data.parent)] if key]
-        else:  # With --dir, the recovery key would be lost with the directory, but the operator has the root key.
-            is_on_drive = directory.root.name == ON_DRIVE
-            secrets = [each for each in directory_secrets(directory) if is_on_drive or each.kind != "recovery"]
+        secrets = list(directory_secrets(directory))
+        if directory.is_disposable:  # Only the drive's own key and the variable outlast the directory.
+            secrets = [each for each in secrets if each.kind == "kms"]
+            secrets += [recovery_secret(key) for key in [recovery_key_on(data.parent)] if key]
         return "" if copy.unseal(secrets) is not None else "no key that would be left opens its copy"
     except (DomainError, OSError) as error:
         return f"its copy cannot be read ({error})"

@@ -26,7 +26,7 @@ _EQUIVALENTS = (
     (r"IDENTITY_OPENID_.*", "see doc/operations/single-sign-on.md; only one provider is set up from variables"),
     (r"IDENTITY_LDAP_.*", "use the ldapauth filter; see doc/operations/identity.md"),
     (r"(IDENTITY|POLICY)_.*", "use the users, roles and policies of objstore iam"),
-    (r"KMS_.*", "the cluster generates its own root secret; see doc/operations/encryption.md for named keys and Vault"),
+    (r"KMS_.*", "only MINIO_KMS_SECRET_KEY is read; see doc/operations/encryption.md for named keys and Vault"),
     (r"PROMETHEUS_.*", "objstore metrics prints the scrape configuration for /metrics, which needs a token"),
     (
         r"BROWSER_REDIRECT",

@@ -51,6 +51,8 @@ def declare(variables: MinioVariables, declaration: Declaration, warn: Callable[
     except CommandError:
         warn(f"warning: single sign-on is off, because {names['CONFIG_URL']} needs https unless it is on this machine")
         return
+    # Without both variables, the claim `policy` would decide who is an administrator.
+    declaration.needed[f"{names['ROLE_POLICY']} or {names['CLAIM_NAME']}"] = bool(policies or claim)
     if policies:
         roles = {"openid": policies.replace(",", " ").split()}
     else:

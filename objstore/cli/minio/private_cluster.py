@@ -26,7 +26,6 @@ from objstore.storage.temporaries import STAGED_PREFIX
 
 _LOOPBACK = "127.0.0.1"
 _POLL_S = 0.1
-_AUDIT_TARGET = "objstore.audit_target"
 
 
 @contextmanager
@@ -72,12 +71,18 @@ def _private_options(options: argparse.Namespace) -> argparse.Namespace:
 
 def _private_declaration(directory: ClusterDirectory, declaration: Declaration) -> Declaration:
     """Leaves out the event targets, and makes the probes fail, because a container's health check finds any port."""
-    settings = {name: value for name, value in declaration.settings.items() if name != _AUDIT_TARGET}
-    settings["healthcheck.pending_path"] = str(directory.etc)
+    settings = declaration.settings | {"healthcheck.pending_path": str(directory.etc)}
     # The import waits for late rows, and for the space of aborted uploads. It creates its buckets on full drives too.
     defaults = declaration.defaults | {"object-updater.interval": "1", "object-expirer.interval": "1"}
     defaults |= {"account-server.fallocate_reserve": "0", "container-server.fallocate_reserve": "0"}
-    return Declaration(settings, defaults, declaration.secrets, prepare=declaration.prepare)
+    return Declaration(
+        settings,
+        defaults,
+        declaration.secrets,
+        prepare=declaration.prepare,
+        lasting=declaration.lasting,
+        is_audited=False,
+    )
 
 
 def fork_child(run: Callable[[], int]) -> int:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from objstore.admin.configuration.catalog import field_of
-from objstore.cli.cluster.options.declared import Declaration
+from objstore.cli.cluster.options.declared import AUDIT_PREFIX, Declaration
 from objstore.cli.cluster.options.initial_buckets import InitialBucket, StartStep, bucket_list, owners_credentials
 from objstore.cli.minio.variables import MinioVariables
 from objstore.cli.terminal import USAGE, CommandError
@@ -22,10 +22,12 @@ from objstore.core.events.targets import DROP, MINIO_BACKLOG_LIMIT, EventTarget,
 from objstore.s3.access.public_level import NO_POLICY
 
 CONSOLE_URL = "MINIO_BROWSER_REDIRECT_URL"
+_AUTO_ENCRYPTION = "MINIO_KMS_AUTO_ENCRYPTION"
+_CORS, _ENCRYPT = "s3api.default_cors_origins", "encryption.encrypt"
 _SETTINGS = {
     "s3api.location": ("MINIO_SITE_REGION", "MINIO_REGION_NAME", "MINIO_REGION"),
     "s3api.storage_domain": ("MINIO_DOMAIN",),
-    "s3api.default_cors_origins": ("MINIO_API_CORS_ALLOW_ORIGIN",),
+    _CORS: ("MINIO_API_CORS_ALLOW_ORIGIN",),
     "console.public_endpoint": ("MINIO_SERVER_URL",),
     "console.public_url": (CONSOLE_URL,),
 }
@@ -50,12 +52,15 @@ def declaration_of(variables: MinioVariables) -> Declaration:
     for setting, names in _SETTINGS.items():
         if given := [(name, value) for name in names if (value := variables.text(name))]:
             declaration.settings[setting] = checked(setting, *given[0])
-    if variables.is_on("MINIO_KMS_AUTO_ENCRYPTION"):
-        declaration.settings["encryption.encrypt"] = "all"
-    declaration.targets += _webhooks(variables, "MINIO_NOTIFY_WEBHOOK", "QUEUE_LIMIT", "")
-    if audit := list(_webhooks(variables, "MINIO_AUDIT_WEBHOOK", "QUEUE_SIZE", "audit-")):
-        declaration.targets += audit
-        declaration.settings["objstore.audit_target"] = ", ".join(target.name for target, _ in audit)
+    declaration.lasting.add(_CORS)
+    if not variables.text(_AUTO_ENCRYPTION):
+        declaration.lasting.add(_ENCRYPT)
+    elif variables.is_on(_AUTO_ENCRYPTION):
+        declaration.settings[_ENCRYPT] = "all"
+    _declare_webhooks(declaration, variables, "MINIO_NOTIFY_WEBHOOK", "QUEUE_LIMIT", "")
+    declaration.audit_targets = _declare_webhooks(
+        declaration, variables, "MINIO_AUDIT_WEBHOOK", "QUEUE_SIZE", AUDIT_PREFIX
+    )
     return declaration
 
 
@@ -76,18 +81,23 @@ def checked(setting: str, variable: str, value: str) -> str:
     return value
 
 
-def _webhooks(
-    variables: MinioVariables, family: str, limit_key: str, prefix: str
-) -> Iterator[tuple[EventTarget, TargetAddress]]:
-    """Yields the enabled targets of a family of variables. A target's name is `prefix` and its ID in MinIO."""
+def _declare_webhooks(
+    declaration: Declaration, variables: MinioVariables, family: str, limit_key: str, prefix: str
+) -> list[str]:
+    """Declares the targets of a family of variables, and returns the names of the enabled ones.
+
+    A target's name is `prefix` and its ID in MinIO.
+    """
+    names = []
     for suffix in variables.suffixes(f"{family}_ENABLE"):
         enable, endpoint, token, limit = (
             f"{family}_{key}{suffix}" for key in ("ENABLE", "ENDPOINT", "AUTH_TOKEN", limit_key)
         )
         address, count = TargetAddress(variables.text(endpoint), variables.text(token)), variables.text(limit) or "0"
-        if not variables.is_on(enable):
-            continue
         name = prefix + (suffix[1:] or "_")
+        if not variables.is_on(enable):
+            declaration.disabled_targets.add(name)
+            continue
         if not is_target_name(name):
             raise CommandError(f"{enable}: expected a short ID of letters, digits, _ and -", code=USAGE)
         if not re.fullmatch("[0-9]{1,12}", count):
@@ -98,7 +108,10 @@ def _webhooks(
             raise CommandError(f"{endpoint}: {error}".replace("--secret-file", token), code=USAGE) from None
         # MinIO never refuses a write because of a target that is down. The audit log has one format.
         limit_count = int(count) or MINIO_BACKLOG_LIMIT
-        yield EventTarget(name, address.kind, "", limit_count, DROP, has_minio_format=not prefix), address
+        target = EventTarget(name, address.kind, "", limit_count, DROP, has_minio_format=not prefix)
+        declaration.targets.append((target, address))
+        names.append(name)
+    return names
 
 
 def default_buckets(variables: MinioVariables, declaration: Declaration) -> Iterator[InitialBucket]:

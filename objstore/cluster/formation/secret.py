@@ -5,6 +5,7 @@ sees nothing. An impostor that answers at a peer's address receives a proof for 
 accepts. It can test guesses against that proof, but each guess costs a run of scrypt.
 
 DIR/etc/peers.key (mode 0600) holds the derived key for the agent. The secret itself is never stored.
+DIR/etc/peers.derived exists if the secret was derived from the root keys. Such a key seals nothing.
 """
 
 from __future__ import annotations
@@ -14,9 +15,11 @@ import hmac
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 FILE_NAME = "peers.key"
+_DERIVED_FILE = "peers.derived"
 SECRET_CHARACTERS_MIN = 16
 _SALT = b"objstore peers 1"
 _COST, _BLOCK_SIZE, _PARALLELISM = 1 << 15, 8, 3
@@ -66,3 +69,17 @@ def store_key(etc: Path, key: PeerKey, fs: Fs) -> None:
     """Writes the key unless it is stored already. Raises OSError."""
     if read_key(etc) != key:
         fs.replace_file(str(etc / FILE_NAME), f"{key.key.hex()}\n".encode(), 0o600)
+
+
+def is_from_root_keys(etc: Path) -> bool:
+    """Raises OSError."""
+    return presence.exists(etc / _DERIVED_FILE)
+
+
+def record_origin(etc: Path, fs: Fs, *, is_from_root_keys: bool) -> None:
+    """Records where the stored key has come from, if there is one. Raises OSError."""
+    path = etc / _DERIVED_FILE
+    if not is_from_root_keys:
+        fs.unlink(str(path))
+    elif read_key(etc) is not None and not presence.exists(path):
+        fs.replace_file(str(path), b"")

@@ -120,7 +120,7 @@ class EtcSnapshot:
 
 @dataclass(frozen=True)
 class _Copy:
-    """A copy that is sealed only when a drive needs it, because that may take a run of scrypt."""
+    """A copy that is sealed only when a drive needs it."""
 
     header: CopyHeader
     files: bytes
@@ -210,7 +210,7 @@ class CopyWriter:
         try:
             if not is_usable():
                 return []
-            restrict_to_owner(drive / COPY_PATH)  # A user who can read the copy can try to guess the owner's key.
+            restrict_to_owner(drive / COPY_PATH)  # A user who can read the copy can try to guess its secrets.
             status = os.stat(drive / COPY_PATH)
             stamp = status.st_dev, status.st_ino, status.st_ctime_ns
             if drive not in self._known or self._known[drive][0] != stamp:

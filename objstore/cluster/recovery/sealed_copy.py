@@ -37,7 +37,7 @@ _KEY_BYTES, _WRAPPED_BYTES, _NONCE_BYTES = 32, 40, 12
 _COST, _BLOCK_SIZE, _PARALLELISM = 1 << 15, 8, 3
 """The parameters of scrypt. A run needs 32 MiB."""
 
-SecretKind = Literal["recovery", "peers", "owner", "chosen-owner"]
+SecretKind = Literal["recovery", "kms", "peers", "owner", "chosen-owner"]
 
 
 class UnusableCopy(DomainError):
@@ -53,9 +53,10 @@ class SealingSecret:
     """A secret that opens a copy.
 
     recovery: The recovery key.
+    kms: The key that is derived from MINIO_KMS_SECRET_KEY.
     peers: The key that scrypt has derived from the cluster secret.
     owner: The owner's generated secret key.
-    chosen-owner: A secret key that a person chose. Only this kind may be weak, so only it is stretched here.
+    chosen-owner: The root password, which opens only the copies of release 0.6. It may be weak, so it is stretched.
     """
 
     kind: SecretKind

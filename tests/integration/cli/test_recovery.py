@@ -142,12 +142,16 @@ def test_without_the_secret_nothing_is_changed(site, environ):
     assert files_in(site.root) == before and sorted(path.name for path in site.root.iterdir()) == ["a", "b", "c"]
 
 
-@pytest.mark.long
-def test_the_owners_secret_key_opens_the_copy(tmp_path):
+def test_a_root_password_is_neither_stored_nor_opens_the_copy(tmp_path):
     site = Site(tmp_path, environ=OWNER)
-    assert "could guess it" in site.first_output
+    assert "OBJSTORE_SECRET_KEY" not in site.first_output
+    assert not any(b"short" in data for data, _ in files_in(tmp_path).values())
+    assert list(read_copy(tmp_path / "a" / LINKED_DATA).keys) == ["recovery"]
+    code, _, error = objstore("up", site.directory.root)
+    assert code == 78 and "OBJSTORE_ACCESS_KEY and OBJSTORE_SECRET_KEY" in error
     site.lose()
-    assert "restored" in site.start("a", environ={"OBJSTORE_SECRET_KEY": OWNER["OBJSTORE_SECRET_KEY"]})
+    with pytest.raises(CommandError, match="Set OBJSTORE_RECOVERY_KEY, as"):
+        site.start("a", environ=OWNER)
 
 
 @pytest.mark.parametrize("name", ["dir", "new"])

@@ -86,11 +86,11 @@ def test_only_folders_that_can_be_buckets_become_buckets(tmp_path):
 
 
 def test_variables_that_nothing_has_read_are_reported_without_those_of_kubernetes():
-    names = "MINIO_REGION MINIO_KMS_SECRET_KEY MINIO_SERVICE_HOST MINIO_API_PORT_9000_TCP_ADDR MINIO_NEW"
+    names = "MINIO_REGION MINIO_KMS_KES_KEY_NAME MINIO_SERVICE_HOST MINIO_API_PORT_9000_TCP_ADDR MINIO_NEW"
     variables = MinioVariables(dict.fromkeys(names.split(), "x") | {"MINIO_PORT": "tcp://10.0.0.1:9000"})
     assert variables.text("MINIO_SITE_REGION", "MINIO_REGION") == "x"
-    assert variables.unread() == ["MINIO_KMS_SECRET_KEY", "MINIO_NEW"]
-    assert "encryption.md" in equivalents.warning_for("MINIO_KMS_SECRET_KEY")
+    assert variables.unread() == ["MINIO_KMS_KES_KEY_NAME", "MINIO_NEW"]
+    assert "encryption.md" in equivalents.warning_for("MINIO_KMS_KES_KEY_NAME")
 
 
 def test_with_json_the_warnings_of_a_start_are_json_lines(tmp_path, monkeypatch):

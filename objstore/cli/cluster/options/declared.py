@@ -1,8 +1,9 @@
-"""Settings and event targets that a start declares, as MinIO's variables do, and that last until a start omits them.
+"""Settings and event targets that a start declares, as MinIO's variables do.
 
-DIR/etc/declared.json records what the previous declaration has changed:
+A setting lasts until a start omits it. What protects the store or its records lasts until a start turns it off, because
+a variable is easily lost. DIR/etc/declared.json records what the earlier declarations have changed:
 
-    {"settings": {"s3api.location": null}, "targets": ["PRIMARY"]}
+    {"settings": {"s3api.location": null}, "targets": ["PRIMARY", "audit-_"], "audit": ["audit-_"], "needed": []}
 
 Each setting has the value that the node had before, or null if it had none. The settings are lines in this node's
 files, because a cluster that has not started cannot store a shared version. Every peer gets the same variables.
@@ -32,6 +33,8 @@ from objstore.node.secret_files import DECLARED_FILE
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
+AUDIT_PREFIX = "audit-"
+_AUDIT_SETTING = "objstore.audit_target"
 _LOCAL_SECRET = "console.openid_client_secret_file"
 """Only this node has that file, without which another console's single sign-on would fail."""
 
@@ -48,6 +51,11 @@ class Declaration:
     announce: Is called when the servers are ready.
     dual_stack_roles: The servers for which `dual_stack = auto` means yes. No file records that, because release 0.5
         would not start with the key.
+    lasting: The settings that keep their last declared value if `settings` lacks them.
+    audit_targets: The names of those `targets` that receive the audit log, besides the ones of earlier starts.
+    disabled_targets: The names of the targets that this start turns off.
+    is_audited: False suspends the audit log for this start.
+    needed: For each variable that has no safe default, whether it is set. Once it was, a start without it is refused.
     """
 
     settings: dict[str, str] = field(default_factory=dict)
@@ -58,13 +66,18 @@ class Declaration:
     prepare: Callable[[], None] | None = None
     announce: Callable[[], None] | None = None
     dual_stack_roles: set[str] = field(default_factory=set)
+    lasting: set[str] = field(default_factory=set)
+    audit_targets: list[str] = field(default_factory=list)
+    disabled_targets: set[str] = field(default_factory=set)
+    is_audited: bool = True
+    needed: dict[str, bool] = field(default_factory=dict)
 
     def apply(self, directory: ClusterDirectory, warn: Callable[[str], None]) -> Sequence[StartStep]:
         """Edits the files of a stopped node, and returns what is left to do once it runs. Raises CommandError."""
         try:
             if self.prepare is not None:
                 self.prepare()
-            record = _read(directory)
+            record = self._updated(_read(directory))
             for name, text in self.secrets.items():
                 _write_if_changed(directory, name, text)
             self._apply_settings(directory, record, warn)
@@ -72,20 +85,32 @@ class Declaration:
             raise CommandError(str(error)) from None
         except OSError as error:
             raise CommandError(f"{directory.etc}: cannot store the settings ({error.strerror})") from None
-        has_targets = self.targets or record["targets"]
+        has_targets = self.targets or not self.disabled_targets.isdisjoint(record["targets"])
         return [
             *([StartStep("set up the event targets", partial(_set_targets, self))] if has_targets else []),
             *self.steps,
         ]
 
+    def _updated(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Returns the record with the audit targets and the needed variables of this start. Raises CommandError."""
+        for name in record["needed"]:
+            if not self.needed.get(name, True):
+                raise CommandError(f"an earlier start had {name}, which decides who has access; set it again")
+        needed = {*record["needed"], *(name for name, is_set in self.needed.items() if is_set)}
+        audit = {*record["audit"], *self.audit_targets} - self.disabled_targets
+        return record | {"needed": sorted(needed), "audit": sorted(audit)}
+
     def _apply_settings(self, directory: ClusterDirectory, record: dict[str, Any], warn: Callable[[str], None]) -> None:
         config, draft = read_record(directory).config, IniDraft()
         node, earlier = NodeCatalog(directory, draft), record["settings"]
         wanted = {name: value for name, value in self.defaults.items() if config.value(name) is None} | self.settings
+        if record["audit"] and self.is_audited:
+            wanted[_AUDIT_SETTING] = ", ".join(record["audit"])
         values: dict[str, str | None] = {}
+        before = {name: previous for name, previous in earlier.items() if name in self.lasting}
         for name, previous in earlier.items():
-            values[name] = previous if config.value(name) is None else config.value(name)
-        before = {}
+            if name not in before:
+                values[name] = previous if config.value(name) is None else config.value(name)
         for name, value in wanted.items():
             if config.value(name) not in (None, value):
                 warn(f"warning: a variable of this start overrides the value that objstore config has for {name}")
@@ -117,20 +142,23 @@ def _set_targets(declaration: Declaration, directory: ClusterDirectory, account:
     live = targets.registry().live
     for target, address in declaration.targets:
         targets.put(target, address)
-    for name in record["targets"]:
-        if name in live and name not in names:
-            targets.remove(live[name])
-    _write(directory, {**record, "targets": sorted(names)})
+    for name in declaration.disabled_targets.intersection(record["targets"], live):
+        targets.remove(live[name])
+    _write(directory, {**record, "targets": sorted({*record["targets"], *names} - declaration.disabled_targets)})
 
 
 def _read(directory: ClusterDirectory) -> dict[str, Any]:
     path = directory.etc / DECLARED_FILE
     try:
         found = json.loads(path.read_bytes())
-        return {"settings": dict(found["settings"]), "targets": list(found["targets"])}
+        settings, targets = dict(found["settings"]), list(found["targets"])
+        # Release 0.6 has not recorded the audit targets separately.
+        audit = [name for name in targets if name.startswith(AUDIT_PREFIX) and _AUDIT_SETTING in settings]
+        lists = {"audit": list(found.get("audit", audit)), "needed": list(found.get("needed", ()))}
+        return {"settings": settings, "targets": targets, **lists}
     except FileNotFoundError:
-        return {"settings": {}, "targets": []}
-    except ValueError, TypeError, KeyError:
+        return {"settings": {}, "targets": [], "audit": [], "needed": []}
+    except ValueError, TypeError, KeyError, AttributeError:
         raise CommandError(f"{path}: is damaged; remove it, and the settings that it recorded stay in effect") from None
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Mapping
 
 from objstore.admin.journal import current_author
@@ -13,6 +14,7 @@ from objstore.cli.terminal import CommandError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.errors import ConfigError
 from objstore.core.errors import LockTimeout
+from objstore.middleware.auth.tempauth import root_keys
 from objstore.middleware.auth.tempauth.access_keys import KeyPair, chosen_id_problem, chosen_secret_problem
 from objstore.runtime.disk.fs import Fs
 
@@ -47,7 +49,7 @@ def chosen_pair(environ: Mapping[str, str]) -> KeyPair | None:
 def lone_secret(environ: Mapping[str, str]) -> str:
     """Returns the secret key if the environment has it without an access key, and otherwise "". Raises CommandError.
 
-    A lone secret key cannot become the owner's key, but it opens the copies on the drives.
+    A lone secret key cannot become the owner's key, but a generated one opens the copies on the drives.
     """
     for names in VARIABLES:
         key_id, key = ((secret(environ, name) or "").strip() for name in names)
@@ -56,34 +58,31 @@ def lone_secret(environ: Mapping[str, str]) -> str:
     return ""
 
 
-def is_owners_secret(directory: ClusterDirectory, key: str) -> bool:
-    """Returns whether the directory's owner already has this secret key."""
-    if not (directory.exists and directory.has_proxy):
-        return False
-    return any(each.is_owners and each.secret == key for each in AccessKeyFile.open(directory, Fs()).pairs())
+def is_generated_secret(directory: ClusterDirectory, key: str) -> bool:
+    """Returns whether this is the secret key that `up` has generated for the owner."""
+    return any(each.is_owners and each.is_default and each.secret == key for each in _pairs(directory))
+
+
+def stored_pair(directory: ClusterDirectory) -> KeyPair | None:
+    """Returns the line of the root keys, if they came from variables. Only a line of release 0.6 has no verifier."""
+    return next((each for each in _pairs(directory) if each.is_chosen), None)
 
 
 def refuse_missing_pair(directory: ClusterDirectory, *, replaces_minio: bool) -> None:
-    """Raises CommandError if an existing cluster must not start without keys in the environment.
-
-    With MinIO's command line, the variables are the source of the keys, so their absence is an accident.
-    """
-    if not (directory.exists and directory.has_proxy):
-        return
-    try:
-        chosen = [each for each in AccessKeyFile.open(directory, Fs()).pairs() if each.is_chosen]
-    except ConfigError:  # The proxy has no users of its own, or the start reports the file.
+    """Raises CommandError if an existing cluster must not start without keys in the environment."""
+    if (stored := stored_pair(directory)) is None:
         return
     names = MINIO_PAIR if replaces_minio else f"{' and '.join(VARIABLES[0])} (or {MINIO_PAIR})"
-    if any(each.secret == WELL_KNOWN_KEY for each in chosen):
+    if stored.secret == WELL_KNOWN_KEY or stored.verifier == root_keys.verifier_of(stored.id, WELL_KNOWN_KEY):
         raise CommandError(
             f"this store has the well-known root keys {WELL_KNOWN_KEY}, with which anyone can read it; set {names} to "
             f"new keys, or to {WELL_KNOWN_KEY} to keep them"
         )
-    if chosen and replaces_minio:
-        raise CommandError(
-            f"this store has its root keys from {names}, which are not set; set them to the same or to new keys"
-        )
+    lookup = shlex.join(["objstore", "user", "secret", "--cluster", str(directory.root), stored.id])
+    raise CommandError(
+        f"this store has its root keys from {names}, which are not set; set them to the same or to new keys",
+        *([] if stored.verifier else [f"until then, this command shows the secret key: {lookup}"]),
+    )
 
 
 def other_minio_variables(environ: Mapping[str, str]) -> list[str]:
@@ -112,18 +111,29 @@ def store(
         raise CommandError(f"{directory.proxy_conf}: cannot store the owner's key ({error.strerror})") from None
 
 
+def hold(pair: KeyPair | None) -> None:
+    """Lets the servers of this process accept the pair, if it is the one whose verifier is stored."""
+    if pair is not None:
+        root_keys.hold(pair.id, pair.secret)
+
+
 def warn_if_other(directory: ClusterDirectory, pair: KeyPair | None, warn: Callable[[str], None]) -> None:
     """Warns that store() will replace the owner's keys of a restored directory. The pair may be a failed guess."""
-    if pair is None or not directory.has_proxy:
-        return
-    owned = [(each.id, each.secret) for each in AccessKeyFile.open(directory, Fs()).pairs() if each.is_owners]
-    if owned and (pair.id, pair.secret) not in owned:
+    hold(pair)
+    owned = [(each.id, each.secret) for each in _pairs(directory) if each.is_owners]
+    if pair is not None and owned and (pair.id, pair.secret) not in owned:
         warn("warning: the owner's keys in the environment differ from the restored ones, and take their place")
 
 
 def _is_generated_pair(directory: ClusterDirectory, pair: KeyPair) -> bool:
     """Returns whether this is the pair that `up` printed, which an operator passes back in order to recover."""
-    pairs = AccessKeyFile.open(directory, Fs()).pairs()
-    return any(
-        each.is_owners and each.is_default and (each.id, each.secret) == (pair.id, pair.secret) for each in pairs
+    return stored_pair(directory) is None and any(
+        each.is_owners and (each.id, each.secret) == (pair.id, pair.secret) for each in _pairs(directory)
     )
+
+
+def _pairs(directory: ClusterDirectory) -> list[KeyPair]:
+    try:
+        return AccessKeyFile.open(directory, Fs()).pairs() if directory.exists and directory.has_proxy else []
+    except ConfigError:  # The proxy has no users of its own, or the start reports the file.
+        return []

@@ -11,8 +11,10 @@ Names are percent-encoded. A line is written once and may be revoked once, but i
 Nodes can therefore exchange their lines in any order, and a node that missed a revocation cannot undo it.
 
 One further pair may have an id and a secret that the operator chose. Its line is replaced when the choice changes, and
-all three words are percent-encoded:
+has a verifier in the place of the secret (root_keys.py). The second form is that of release 0.6, which `objstore up`
+converts. The words are percent-encoded:
 
+    owner_key = <account:user> <id> scrypt <verifier>
     owner_key = <account:user> <id> <secret>
 """
 
@@ -31,6 +33,7 @@ from objstore.authz import built_in_users
 from objstore.config.settings import SettingProblem
 from objstore.config.site import SitePairing
 from objstore.core.hashing import HashSecrets
+from objstore.middleware.auth.tempauth.root_keys import held_secret
 from objstore.middleware.auth.tempauth.tokens import derived_key
 from objstore.middleware.auth.tempauth.users import User
 
@@ -41,7 +44,8 @@ CLUSTER_OWNER = built_in_users.CLUSTER_OWNER
 _CHOSEN_ID_MIN, _CHOSEN_SECRET_MIN = 3, 8
 """The minimum lengths in bytes, which are those of MinIO."""
 _CHOSEN_MAX = 1024
-_EXPECTED_CHOSEN = "<account:user> <id> <secret>, each percent-encoded"
+_EXPECTED_CHOSEN = "<account:user> <id> scrypt <verifier>, or <account:user> <id> <secret>, each percent-encoded"
+_HASHED = "scrypt"
 _EXPECTED = "<account:user> <secret> [until=2027-01-31T00:00:00Z] [name=…], or <account:user> revoked"
 _REVOKED = "revoked"
 _ID = re.compile(r"[A-Za-z0-9]{3,128}")
@@ -57,10 +61,11 @@ class KeyPair:
     """An access key.
 
     identity: The owner, as account:user.
-    secret: Empty if the pair was revoked.
+    secret: Empty if the pair was revoked, or if it has a verifier and this process has not been given the secret.
     until_s: The expiry in Unix seconds, or None if the pair never expires.
     is_chosen: True for the pair that the operator chose.
     is_default: True for the pair that is derived from the user's key.
+    verifier: What the line of the chosen pair has in the place of the secret.
     """
 
     id: str
@@ -70,6 +75,7 @@ class KeyPair:
     name: str = ""
     is_chosen: bool = False
     is_default: bool = field(default=False, compare=False)
+    verifier: str = field(default="", repr=False)
 
     @property
     def option(self) -> str:
@@ -79,7 +85,8 @@ class KeyPair:
     def value(self) -> str:
         """The value of the pair's line in the ini file."""
         if self.is_chosen:
-            return " ".join(quote(word, safe=":@") for word in (self.identity, self.id, self.secret))
+            proof = (_HASHED, self.verifier) if self.verifier else (self.secret,)
+            return " ".join(quote(word, safe=":@") for word in (self.identity, self.id, *proof))
         words = [quote(self.identity, safe=":@"), self.secret or _REVOKED]
         if self.until_s is not None:
             words.append(f"until={self.until}")
@@ -94,7 +101,7 @@ class KeyPair:
 
     @property
     def is_revoked(self) -> bool:
-        return not self.secret
+        return not (self.secret or self.verifier)
 
     @property
     def is_owners(self) -> bool:
@@ -168,12 +175,15 @@ def _chosen_problem(text: str, bytes_min: int) -> str:
 
 def _parse_chosen(value: str) -> KeyPair:
     words = [unquote(word) for word in value.split()]
-    if len(words) != 3 or ":" not in words[0]:
-        raise ValueError("the line must have three words, of which the first is account:user")
-    identity, key_id, secret = words
+    is_hashed = len(words) == 4 and words[2] == _HASHED and re.fullmatch("[0-9a-f]{64}", words[3]) is not None
+    if not (is_hashed or len(words) == 3) or ":" not in words[0]:
+        raise ValueError("the line must have account:user, an id, and a verifier or a secret")
+    identity, key_id, secret = words[0], words[1], words[-1]
     for what, problem in (("id", chosen_id_problem(key_id)), ("secret", chosen_secret_problem(secret))):
         if problem:
             raise ValueError(f"the {what} {problem}")
+    if is_hashed:
+        return replace(KeyPair.chosen(key_id, identity, held_secret(secret)), verifier=secret)
     return KeyPair.chosen(key_id, identity, secret)
 
 
@@ -256,7 +266,9 @@ class KeyPairs:
         """
         self._users, self._site = list(users), site
         defaults = (default_pair(key(), user) for user in self._users)
-        self._pairs = {pair.id: pair for pair in defaults} | dict(lines)
+        # An empty secret must never verify a signature.
+        usable = {key_id: pair for key_id, pair in lines.items() if pair.secret or pair.is_revoked}
+        self._pairs = {pair.id: pair for pair in defaults} | usable
         self._foreign: tuple[SitePairing | None, dict[str, KeyPair]] = None, {}
 
     def find(self, key_id: str) -> KeyPair | None:
