@@ -13,6 +13,7 @@ from typing import Any
 from tests.clients import tools
 
 CHART = Path(__file__).parents[2] / "deploy" / "helm" / "objstore"
+AUTH = {"accessKey": "owner", "secretKey": "a secret key", "clusterSecret": "a cluster secret for the tests"}
 _TO_JSON = """\
 {{- $objects := list }}
 {{- range splitList "\\n---\\n" (.Files.Get "rendered") }}{{ $objects = append $objects (fromYaml .) }}{{ end }}
@@ -26,12 +27,14 @@ def helm(*arguments: object) -> subprocess.CompletedProcess[str]:
     return subprocess.run(words, env={"KUBECONFIG": "/dev/null"}, capture_output=True, text=True, timeout=120)
 
 
-def render(values: Mapping[str, Any], release: str = "store", namespace: str = "data") -> dict[str, Any]:
-    """Returns the objects of a release, by "kind/name"."""
+def render(
+    values: Mapping[str, Any], *options: object, release: str = "store", namespace: str = "data"
+) -> dict[str, Any]:
+    """Returns the objects of a release, by "kind/name". It has the keys in AUTH, unless the values have `auth`."""
     with tempfile.TemporaryDirectory() as folder:
         scratch = Path(folder)
-        (scratch / "given.json").write_text(json.dumps(values))
-        done = helm("template", release, CHART, "--namespace", namespace, "--values", scratch / "given.json")
+        (scratch / "given.json").write_text(json.dumps({"auth": AUTH, **values}))
+        done = helm("template", release, CHART, "--namespace", namespace, "--values", scratch / "given.json", *options)
         assert done.returncode == 0, done.stderr
         # The tests have no YAML parser, so a second chart converts the output with the one in helm.
         (scratch / "templates").mkdir()

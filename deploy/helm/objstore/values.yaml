@@ -16,7 +16,8 @@ auth:
   # The name of a Secret with the keys access-key, secret-key and cluster-secret. It replaces the three values below.
   existingSecret: ""
   # The S3 key pair of the first user, and the secret with which the pods recognize each other (at least 16
-  # characters). An empty value is generated at installation and kept during upgrades.
+  # characters). An empty value is generated at installation and kept during upgrades. Tools that only render the chart
+  # cannot look it up, so they need existingSecret or all three values.
   accessKey: ""
   secretKey: ""
   clusterSecret: ""
@@ -62,9 +63,10 @@ disruptionBudget:
   # A quorum needs two of three replicas.
   maxUnavailable: 1
 
-# "required" never schedules two pods on one machine. "preferred" does so if there are too few machines.
-antiAffinity: preferred
-# An affinity that replaces the one above.
+# "required" never schedules two pods on one machine. "preferred" does so if there are too few machines, of which
+# one may then hold several replicas.
+antiAffinity: required
+# Further rules. Only a podAntiAffinity among them replaces the one above.
 affinity: {}
 nodeSelector: {}
 tolerations: []

@@ -1,6 +1,12 @@
 {{- if not .Values.auth.existingSecret }}
 {{- $name := include "objstore.fullname" . }}
 {{- $installed := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
+{{- if not (and .Values.auth.accessKey .Values.auth.secretKey .Values.auth.clusterSecret) }}
+{{- /* A cluster responds to this listing even if it has no Secret. Without a cluster, every lookup is empty. */}}
+{{- if not (or $installed (lookup "v1" "Secret" .Release.Namespace "")) }}
+{{- fail "without access to the cluster, each rendering would generate new secrets; set auth.existingSecret, or all of auth.accessKey, auth.secretKey and auth.clusterSecret, or use --dry-run=server" }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:

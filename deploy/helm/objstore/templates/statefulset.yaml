@@ -65,8 +65,10 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       affinity:
-        {{- if .Values.affinity }}
-        {{- toYaml .Values.affinity | nindent 8 }}
+        {{- with .Values.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if hasKey (.Values.affinity | default dict) "podAntiAffinity" }}
         {{- else if eq .Values.antiAffinity "required" }}
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
