@@ -67,6 +67,19 @@ def test_the_default_keys_work_with_a_warning_and_a_folder_is_a_bucket(plain):
     until(lambda: quietly(lambda: console.get("/").status == 200), "the console")
 
 
+@pytest.mark.long
+def test_a_folder_becomes_a_bucket_only_once(ours, tmp_path):
+    words, root = ("server", tmp_path / "d{1...2}"), ours.client(*DEFAULT_KEYS)
+    (tmp_path / "d1/photos").mkdir(parents=True)
+    with ours.running(*words):
+        assert root.delete("/photos").status == 204
+        ours.process.kill()
+    new_container(tmp_path)
+    (tmp_path / "d2/later").mkdir()
+    with ours.running(*words):
+        assert root.get("/").texts("Buckets/Bucket/Name") == ["later"]
+
+
 def test_health_checks_work_on_the_consoles_port(plain):
     console = replace(plain.client(), address=("127.0.0.1", plain.console_port))
     until(lambda: quietly(lambda: console.get("/minio/health/live").status == 200), "the console")

@@ -11,10 +11,18 @@ from pathlib import Path
 
 from objstore.cli.cluster import init, up
 from objstore.cli.cluster.options import kms_key, log_options, owner_key
-from objstore.cli.cluster.options.initial_buckets import InitialBucket
 from objstore.cli.cluster.options.peers import given_secret
 from objstore.cli.environment import option_value, parse_with_variables, secret
-from objstore.cli.minio import certs_folder, directory_place, openid, ready_lines, settings, takeover, volumes
+from objstore.cli.minio import (
+    certs_folder,
+    directory_place,
+    folder_buckets,
+    openid,
+    ready_lines,
+    settings,
+    takeover,
+    volumes,
+)
 from objstore.cli.minio.equivalents import warning_for
 from objstore.cli.minio.redundancy import scheme_for
 from objstore.cli.minio.variables import SECRETS, MinioVariables
@@ -177,8 +185,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             "it on another volume with --dir"
         )
     openid.declare(variables, declaration, warn)
-    folders = map(InitialBucket, volumes.folder_buckets(named, warn, has_peers=bool(given.peers)))
-    buckets = [*folders, *settings.default_buckets(variables, declaration), *options.buckets]
+    declaration.steps += folder_buckets.steps(set(volumes.folder_buckets(named, warn, has_peers=bool(given.peers))))
+    buckets = [*settings.default_buckets(variables, declaration), *options.buckets]
     options.buckets = tuple({each.name: each for each in buckets}.values())
     # MinIO logs no requests, so its users have no rotation for a container's log.
     levels = declaration.settings if arguments.anonymous else declaration.defaults

@@ -23,7 +23,7 @@ from objstore.runtime.process import expendable
 from objstore.s3.protocol.target import is_bucket_name, is_reserved
 
 _is_of_peers_drive = re.compile(
-    r"(objects|tmp)(-[0-9]+)?|accounts|containers|quarantined|identity|configuration|votes|untold"
+    r"(objects|tmp)(-[0-9]+)?|accounts|containers|quarantined|identity|configuration|votes|untold|settings|damaged|layout"
 ).fullmatch
 """The folders of a drive (doc/formats/names.md) that could be buckets. A node with peers has them at the top."""
 

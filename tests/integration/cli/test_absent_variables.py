@@ -1,4 +1,4 @@
-"""A start of `objstore server` that omits a variable keeps its protection. No server is started."""
+"""What a start of `objstore server` keeps from earlier ones, such as the effect of a variable. No server runs."""
 
 import os
 
@@ -8,6 +8,7 @@ from objstore.admin.configuration.catalog import NodeCatalog
 from objstore.admin.configuration.ini_edits import IniDraft
 from objstore.cli.cluster.options import derived_secret
 from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
+from objstore.cli.minio import folder_buckets
 from objstore.cli.terminal import Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation import secret
@@ -76,7 +77,7 @@ def test_the_console_stays_off_and_the_api_on_loopback(store):
     assert "stays on 127.0.0.1" in store.start(OBJSTORE_BIND="0.0.0.0")
     assert (store.options["has_console"], store.server("proxy-server").address[0]) == (False, "127.0.0.1")
     store.start(MINIO_BROWSER="on", MINIO_ADDRESS=f"127.0.0.2:{store.port}")
-    store.start()
+    store.start(OBJSTORE_BIND="")
     assert (store.options["has_console"], store.server("proxy-server").address[0]) == (True, "127.0.0.2")
 
 
@@ -103,6 +104,17 @@ def test_a_claim_does_not_take_over_from_a_lost_role_policy(store):
     store.start(**provider, MINIO_IDENTITY_OPENID_ROLE_POLICY="readonly")
     assert "MINIO_IDENTITY_OPENID_ROLE_POLICY" in store.start(**provider, code=78)
     store.start(**provider, MINIO_IDENTITY_OPENID_CLAIM_NAME="policy")
+
+
+def test_only_a_new_folder_becomes_a_bucket(store, monkeypatch):
+    created = []
+    monkeypatch.setattr(folder_buckets, "create_bucket", lambda bucket, *_: created.append(bucket.name))
+    for name in ("photos", "later"):
+        (store.home / "data" / name).mkdir(parents=True)
+        store.start()
+        for step in store.options["start_steps"]:
+            step.run(store.directory, None)
+    assert created == ["photos", "later"]
 
 
 @pytest.mark.parametrize("value", ["no name", "key:c2hvcnQ=", "key:not base64"])

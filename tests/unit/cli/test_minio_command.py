@@ -76,7 +76,17 @@ def test_urls_name_the_peers_and_their_drives():
 
 
 def test_only_folders_that_can_be_buckets_become_buckets(tmp_path):
-    for name in ("photos", "seeded/inner", "objects", "objstore-data", "lost+found", ".objstore"):
+    for name in (
+        "photos",
+        "seeded/inner",
+        "objects",
+        "settings",
+        "damaged",
+        "layout",
+        "objstore-data",
+        "lost+found",
+        ".objstore",
+    ):
         (tmp_path / name).mkdir(parents=True)
     (tmp_path / "file").touch()
     warnings = []

@@ -117,7 +117,7 @@ class BucketCreation:
         self._directory = directory
         self._buckets = buckets
         self._steps = [
-            *(StartStep(f"create the bucket {each.name}", partial(_create, each)) for each in buckets),
+            *(StartStep(f"create the bucket {each.name}", partial(create_bucket, each)) for each in buckets),
             *steps,
         ]
         self._wait_s = 0.0
@@ -185,7 +185,8 @@ class BucketCreation:
         return Session(PasswordV1(f"{url}/auth/v1.0", user.identity, user.key), TlsTrust(is_insecure=True), retries=0)
 
 
-def _create(bucket: InitialBucket, directory: ClusterDirectory, account: Account) -> None:
+def create_bucket(bucket: InitialBucket, directory: ClusterDirectory, account: Account) -> None:
+    """Raises ClientError or CannotStart."""
     if pairs := owners_credentials(directory):
         _set_up(S3Client(account, pairs), bucket)
     else:
