@@ -5,17 +5,15 @@ The functions take parsed JSON. They raise the usual errors of Python for a valu
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
-from itertools import pairwise
 from typing import Any
 
+from objstore.authz.policy import minio_resources
 from objstore.authz.policy.actions import BUCKET_ACTIONS
 from objstore.authz.policy.minio_actions import MINIO_ACTIONS
 
 PolicyJson = dict[str, Any]
-_ALL_KEYS = re.compile(r"(arn:aws:s3:::[^/]+)/\*")
 _ANONYMOUS = {"aws:PrincipalType": ["Anonymous"]}
 _ALSO_COVERED = {
     "s3:GetObject": "s3:GetObjectVersion",
@@ -33,38 +31,46 @@ _LISTS = ("Action", "NotAction", "Resource", "NotResource")
 
 def identity_policy(content: Mapping[str, Any]) -> PolicyJson:
     """Returns a policy with the same effect, in a form that does not depend on the order in which MinIO lists sets."""
-    statements = [_sorted(_with_versions(_with_buckets(each))) for each in _items(content.get("Statement"))]
+    statements = [_sorted(_with_versions(each)) for each in _with_resources(_items(content.get("Statement")))]
     return {**content, "Version": content.get("Version") or "2012-10-17", "Statement": statements}
 
 
 def with_supplements(content: Mapping[str, Any]) -> PolicyJson:
     """Like identity_policy(), but a statement stays as it is written, and is followed by its wider form.
 
-    without_supplements() can then show a client its own policy. A statement with NotAction or NotResource is replaced,
-    because it becomes narrower.
+    without_supplements() can then show a client its own policy. A statement that becomes narrower is replaced, as one
+    with NotAction or NotResource does.
     """
     statements = []
     for statement in _items(content.get("Statement")):
-        supplement = _supplement(statement)
-        if supplement is None:
-            statements.append(statement)
-        elif "NotAction" in statement or "NotResource" in statement:
-            statements.append({**statement, **supplement})
+        main, *extras = _rewritten(statement)
+        is_kept = set(_items(statement.get("Resource"))) <= set(main.get("Resource", ()))
+        if main == _sorted(statement) or (is_kept and statement.keys().isdisjoint({"NotAction", "NotResource"})):
+            statements += [statement, *_supplements(statement)]
         else:
-            statements += [statement, supplement]
+            statements += [main, *extras]
     return {**content, "Statement": statements}
 
 
 def without_supplements(statements: list[PolicyJson]) -> list[PolicyJson]:
-    return statements[:1] + [each for before, each in pairwise(statements) if each != _supplement(before)]
+    written: list[PolicyJson] = []
+    expected: list[PolicyJson] = []
+    for statement in statements:
+        if expected[:1] == [statement]:
+            del expected[0]
+        else:
+            written.append(statement)
+            expected = _supplements(statement)
+    return written
 
 
-def _supplement(statement: Mapping[str, Any]) -> PolicyJson | None:
-    """Returns the statement with its effect on MinIO and without its Sid, or None if it has that effect already."""
-    rewritten = _sorted(_with_versions(_with_buckets(statement)))
-    return (
-        None if rewritten == _sorted(statement) else {name: each for name, each in rewritten.items() if name != "Sid"}
-    )
+def _supplements(statement: Mapping[str, Any]) -> list[PolicyJson]:
+    """Returns the statements without a Sid that give a statement its effect on MinIO, if it lacks that."""
+    return [_without(each, "Sid") for each in _rewritten(statement) if each != _sorted(statement)]
+
+
+def _rewritten(statement: Mapping[str, Any]) -> list[PolicyJson]:
+    return [_sorted(_with_versions(each)) for each in _with_resources([statement])]
 
 
 def bucket_policy(content: Mapping[str, Any]) -> tuple[PolicyJson, list[str]]:
@@ -74,7 +80,7 @@ def bucket_policy(content: Mapping[str, Any]) -> tuple[PolicyJson, list[str]]:
     Deny for everyone would lock the applications out. Without a Deny, a key gains only what it could do unsigned.
     """
     statements, named = [], set[str]()
-    for statement in map(_with_buckets, _items(content.get("Statement"))):
+    for statement in _with_resources(_items(content.get("Statement"))):
         # Old versions do not become public, and tools still recognize the policies that they have written.
         statement = _sorted(statement if statement.get("Effect") == "Allow" else _with_versions(statement))
         given = statement.get("Principal")
@@ -104,14 +110,52 @@ def effect_of(content: Mapping[str, Any]) -> list[PolicyJson]:
     return statements
 
 
-def _with_buckets(statement: Mapping[str, Any]) -> PolicyJson:
-    """Adds the bucket to a resource BUCKET/*, which on MinIO also covers actions such as s3:ListBucket."""
-    is_for_buckets = any(_covers(statement.get("Action"), action) for action in _OF_BUCKETS)
-    result = dict(statement)
-    for name in ("Resource", "NotResource") if is_for_buckets or "NotAction" in statement else ():
-        if resources := _items(statement.get(name)):
-            result[name] = [*resources, *(found[1] for found in map(_ALL_KEYS.fullmatch, resources) if found)]
+def _with_resources(statements: Iterable[Mapping[str, Any]]) -> list[PolicyJson]:
+    """Gives the statements the resources that they have on MinIO. Doing that twice changes nothing more."""
+    result: list[PolicyJson] = []
+    extra: PolicyJson | None = None
+    for statement in statements:
+        if extra is None or _sorted(statement) != _sorted(extra):
+            main, extra = _split(statement)
+            result += [main, extra] if extra else [main]
     return result
+
+
+def _split(statement: Mapping[str, Any]) -> tuple[PolicyJson, PolicyJson | None]:
+    """Returns the statement, and one for the actions on buckets whose patterns would match further objects in it.
+
+    An exception cannot be split, so it errs towards less access.
+    """
+    name = "NotResource" if "NotResource" in statement else "Resource"
+    given, is_inverted = _items(statement.get(name)), "NotAction" in statement
+    patterns = statement.get("NotAction" if is_inverted else "Action")
+    actions = sorted(each for each in _OF_BUCKETS if _covers(patterns, each) != is_inverted)
+    is_only_for_buckets = not is_inverted and _OF_BUCKETS.issuperset(_items(patterns))
+    # The second statement of an earlier call has each pattern also with a final slash.
+    if not given or (is_only_for_buckets and _has_both_forms(given)):
+        return dict(statement), None
+    resources = [] if is_only_for_buckets else [each for arn in given for each in minio_resources.folder_patterns(arn)]
+    pairs = [(each, arn) for arn in given for each in minio_resources.bucket_patterns(arn)] if actions else []
+    buckets = {each for each, _ in pairs}
+    withholds = name == "NotResource" and statement.get("Effect") == "Allow"
+    for arn in given:
+        is_too_wide = actions and minio_resources.matches_buckets_here(arn) and arn not in buckets and not withholds
+        resources += minio_resources.object_patterns(arn) if is_too_wide else [arn]
+    resources += [each for each, arn in pairs if withholds or minio_resources.adds_no_objects(each, arn)]
+    main = {**statement, name: resources}
+    if name == "NotResource" or not (left := buckets.difference(resources)):
+        return main, None
+    both_forms = sorted(form for each in left for form in (each, f"{each}/"))
+    return main, {**_without(statement, "Sid", "NotAction"), "Action": actions, "Resource": both_forms}
+
+
+def _has_both_forms(resources: list[str]) -> bool:
+    names = {each for each in resources if minio_resources.matches_buckets_here(each)}
+    return set(resources) == names | {f"{each}/" for each in names}
+
+
+def _without(statement: Mapping[str, Any], *names: str) -> PolicyJson:
+    return {name: value for name, value in statement.items() if name not in names}
 
 
 def _with_versions(statement: Mapping[str, Any]) -> PolicyJson:

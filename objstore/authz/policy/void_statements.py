@@ -29,6 +29,7 @@ from objstore.authz.policy.condition_keys import COPY_SOURCE, POSSIBLE_VALUES, S
 from objstore.authz.policy.conditions import CONDITION_HEADERS, PolicyCondition
 from objstore.authz.policy.document import AccessPolicy, PolicyStatement
 from objstore.authz.policy.minio_actions import MINIO_ACTIONS, minio_actions_in
+from objstore.authz.policy.minio_resources import bucket_patterns
 from objstore.authz.policy.wildcards import matches, variables
 from objstore.core.errors import BadRequest
 
@@ -198,6 +199,8 @@ def _of_pairs(
 
 def _can_match(arn: str, action: str, scope: PolicyScope) -> bool:
     """Returns whether a resource pattern can match the resource of an action."""
+    if scope.is_for_minio and action in BUCKET_ACTIONS and bucket_patterns(arn):
+        return True  # minio_policies.py has added a pattern for those buckets.
     if action not in IAM_ACTIONS and action != ASSUME_ROLE:
         if not arn.startswith(S3_ARN):
             head, star, _ = arn.partition("*")
