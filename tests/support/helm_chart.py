@@ -22,9 +22,11 @@ _TO_JSON = """\
 
 
 def helm(*arguments: object) -> subprocess.CompletedProcess[str]:
-    """Runs helm without a kubeconfig, so that it cannot reach any cluster."""
+    """Runs helm without a kubeconfig, so that it reaches only a server that the arguments name."""
     words = [str(tools.helm()), *map(str, arguments)]
-    return subprocess.run(words, env={"KUBECONFIG": "/dev/null"}, capture_output=True, text=True, timeout=120)
+    with tempfile.TemporaryDirectory() as home:  # helm caches what a server has told it.
+        environ = {"KUBECONFIG": "/dev/null", "HOME": home}
+        return subprocess.run(words, env=environ, capture_output=True, text=True, timeout=120)
 
 
 def render(
