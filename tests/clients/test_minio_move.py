@@ -259,6 +259,9 @@ def test_release_0_5_refuses_a_volume_during_and_after_its_move(small, volume, c
 
 def test_a_move_with_its_directory_elsewhere_survives_the_loss_of_that_directory(small, volume, container, tmp_path):
     directory = tmp_path / "directory"
+    code, error = run_to_refusal(container, volume, "move", ("--dir", str(directory)))
+    assert code != 0 and "would be lost with" in error and minios_files(volume)
+    container.environ["OBJSTORE_RECOVERY_KEY"] = (directory / "etc/recovery.key").read_text().strip()
     interrupted(container, volume, "between drives", "move", flags=("--dir", directory))
     until(lambda: not lock.is_held(ClusterDirectory.named(directory).run), "the end of the cluster")
     for _ in ("during the move", "after it"):

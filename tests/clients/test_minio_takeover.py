@@ -119,6 +119,16 @@ def test_an_import_survives_kills_and_leaves_the_way_back_to_minio(originals, co
         assert histories(container.client("root", KEY)) == changed and "MinIO's files" not in container.output
 
 
+def test_a_takeover_with_minios_key_leaves_only_sealed_secrets(originals, container, tmp_path):
+    volume, sealed = originals[ONE][0].copied_to(tmp_path / "volume"), {"MINIO_KMS_SECRET_KEY": f"key:{'A' * 43}="}
+    for variables in ({VARIABLE: "true"}, {}):
+        with container.running("server", volume.source, **ROOT, **sealed, **variables):
+            assert histories(container.client("root", KEY)) == originals[ONE][1]
+        assert not list(volume.drives[0].rglob("swift.conf"))
+        replace_container(container)
+    assert "MINIO_KMS_SECRET_KEY, which is not set" in container.fails("server", volume.source, **ROOT)[1]
+
+
 def test_systemd_is_asked_to_wait_before_the_takeover_reads_the_drives(tmp_path, monkeypatch):
     volume, name = Volume(tmp_path), f"objstore-{uuid.uuid4()}"
     (volume.drives[0] / ".minio.sys").mkdir(parents=True)

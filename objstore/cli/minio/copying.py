@@ -144,7 +144,7 @@ class TakeoverRun:
         with_s3(arguments, self.terminal, run)
 
     def require_secrets(self) -> None:
-        require_secrets_on_drives(self.directory)
+        require_secrets_on_drives(self.directory, self.terminal.environ)
 
 
 @contextmanager

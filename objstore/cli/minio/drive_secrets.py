@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import shlex
 import time
+from collections.abc import Mapping
 from pathlib import Path
 
+from objstore.cli.cluster.options.kms_key import RECOVERY_VARIABLE, VARIABLE
+from objstore.cli.environment import secret
 from objstore.cli.minio.directory_place import recovery_key_on
 from objstore.cli.terminal import FAILED, CommandError
-from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
 from objstore.cluster.recovery.drive_copies import EtcSnapshot
 from objstore.cluster.recovery.recovery_key import recovery_secret
 from objstore.cluster.recovery.sealed_copy import read_copy
@@ -20,8 +24,9 @@ _WAIT_S, _POLL_S = 60.0, 0.5
 """A running cluster writes the copies within a few seconds of a change."""
 
 
-def require_secrets_on_drives(directory: ClusterDirectory) -> None:
+def require_secrets_on_drives(directory: ClusterDirectory, environ: Mapping[str, str]) -> None:
     """Waits until each drive has a current copy of DIR/etc that the next start can open. Raises CommandError."""
+    _require_key_elsewhere(directory, environ)
     deadline_s = time.monotonic() + _WAIT_S
     for link, data in links(directory).items():
         while problem := _problem(directory, data):
@@ -38,6 +43,20 @@ def require_secrets_on_drives(directory: ClusterDirectory) -> None:
                     code=FAILED,
                 )
             time.sleep(_POLL_S)
+
+
+def _require_key_elsewhere(directory: ClusterDirectory, environ: Mapping[str, str]) -> None:
+    """With --dir, the drives carry no key. The operator must have one that would outlast the directory."""
+    if directory.root.name.startswith(ON_DRIVE):
+        return
+    given = recovery_secret(secret(environ, RECOVERY_VARIABLE) or "")
+    if not any(each.kind != "recovery" or each == given for each in directory_secrets(directory)):
+        command = shlex.join(["objstore", "recovery-key", str(directory.root)])
+        raise CommandError(
+            f"the moved data would be lost with {directory.root}, which has the only key to the cluster's secrets",
+            f"set {VARIABLE}, or keep the output of `{command}` elsewhere and set {RECOVERY_VARIABLE} to it",
+            code=FAILED,
+        )
 
 
 def _problem(directory: ClusterDirectory, data: Path) -> str:
