@@ -72,6 +72,21 @@ def decrypt_body(secret: str, body: bytes) -> bytes:
         raise UndecryptableBody("the body needs Argon2id, which requires OpenSSL 3.2 or later") from None
 
 
+def decrypt_with_enclosed_key(body: bytes) -> bytes:
+    """Decrypts a response to inspect-data: the byte 1, a key for AES, and fragments with a nonce of zeros.
+
+    Raises UndecryptableBody.
+    """
+    key, data = body[1 : 1 + _KEY_BYTES], body[1 + _KEY_BYTES :]
+    if body[:1] != b"\1" or not data:
+        raise UndecryptableBody("the body does not begin with its key")
+    cipher = AESGCM(key)
+    try:
+        return b"".join(_fragments(cipher, cipher.decrypt, bytes(_NONCE_BYTES), data, _FRAGMENT_BYTES + _TAG_BYTES))
+    except InvalidTag:
+        raise UndecryptableBody("the body is damaged") from None
+
+
 def _cipher(algorithm: BodyAlgorithm, secret: str, salt: bytes) -> AESGCM | ChaCha20Poly1305:
     password = secret.encode("utf-8", "surrogateescape")
     if algorithm is BodyAlgorithm.PBKDF2_AES:

@@ -10,6 +10,8 @@ import time
 
 import pytest
 
+from objstore.cli.importing.runs import INCOMPLETE
+from objstore.runtime.minio_bodies import BodyAlgorithm, encrypt_body
 from tests.clients import tools
 from tests.clients.machine import MC
 from tests.clients.test_first_pages import MINIO
@@ -212,28 +214,50 @@ def test_encrypted_objects_with_gaps_and_an_empty_last_part_are_copied(old, new,
 
 
 @pytest.mark.parametrize("is_versioned", [False, True])
-def test_keys_that_an_object_hides_are_copied_if_their_names_are_known(old, new, run, bucket, stores, is_versioned):
+def test_keys_that_an_object_hides_are_found_and_copied(old, new, run, bucket, is_versioned):
     if is_versioned:
         put_setting(old, f"/{bucket}?versioning", VERSIONING.format("Enabled"))
-    for key in ("a", "a/b", "a/c/d", "a/c/e/", "x/changed", "x/deleted", "x/same"):
-        ok(old.put(f"/{bucket}/{key}", b"" if key.endswith("/") else b"1"))
-    assert old.keys(f"/{bucket}") == ["a", "x/changed", "x/deleted", "x/same"]
-    assert ok(old.get(f"/{bucket}", prefix="a/")).texts("Contents") == []
-    assert run(bucket) == {"copied": 4} and "--hidden-keys" in run.notices
+    listed, hidden = (
+        ["a", "d/[.]*", "e\\f", "x/changed", "x/deleted", "x/same"],
+        ["a/b", "a/c/d", "a/c/e/", "d/[.]*/g", "e\\f/h"],
+    )
+    for key in listed + hidden:
+        ok(old.put(f"/{bucket}/{quoted(key)}", b"" if key.endswith("/") else b"1"))
+    assert old.keys(f"/{bucket}") == listed
+    result = run.rehearsed(bucket, code=INCOMPLETE if is_versioned else 0)
+    assert result["copied"] == 11 and new.keys(f"/{bucket}") == sorted(listed + hidden)
+    assert any("a/b: only the current version" in each for each in result.get("reasons", ())) == is_versioned
 
+
+def test_a_copied_key_that_becomes_hidden_is_still_followed(old, new, run, bucket):
+    for key in ("x/changed", "x/deleted", "x/same"):
+        ok(old.put(f"/{bucket}/{key}", b"1"))
+    assert run(bucket) == {"copied": 3}
     ok(old.put(f"/{bucket}/x", b"hides"))
     ok(old.put(f"/{bucket}/x/changed", b"2"))
     ok(old.delete(f"/{bucket}/x/deleted"))
-    run(bucket)
+    run(bucket, "--final")
     assert "the object x hides keys" in run.notices and new.get(f"/{bucket}/x/changed").body == b"2"
+    assert new.keys(f"/{bucket}") == ["x", "x/changed", "x/same"]
+
+
+def test_an_import_that_may_not_search_for_hidden_keys_needs_their_names(old, new, run, bucket, stores):
+    for key in ("a", "a/b"):
+        ok(old.put(f"/{bucket}/{key}", b"1"))
+    user = encrypt_body(KEY, json.dumps({"secretKey": KEY, "status": "enabled"}).encode(), BodyAlgorithm.PBKDF2_AES)
+    ok(old.put("/minio/admin/v3/add-user?accessKey=plain", user))
+    ok(old.put("/minio/admin/v3/set-user-or-group-policy?policyName=readwrite&userOrGroup=plain&isGroup=false"))
+    run.user = "plain"
+    (reason,) = run(bucket, code=INCOMPLETE)["reasons"]
+    assert "--hidden-keys" in reason
 
     found = subprocess.run(
         ["find", ".", "-name", "xl.meta", "-printf", r"%h\n"], cwd=stores[2] / "drive", capture_output=True, check=True
     )
     (run.home / "keys").write_bytes(found.stdout)
-    assert run.rehearsed(bucket, "--hidden-keys", run.home / "keys")["copied"] == 3
-    assert "the object a hides keys" in run.notices and "--hidden-keys" not in run.notices
-    assert new.keys(f"/{bucket}") == ["a", "a/b", "a/c/d", "a/c/e/", "x", "x/changed", "x/same"]
+    assert run.rehearsed(bucket, "--hidden-keys", run.home / "keys")["copied"] == 1
+    assert new.keys(f"/{bucket}") == ["a", "a/b"]
+    ok(old.delete("/minio/admin/v3/remove-user?accessKey=plain"))
 
 
 def test_the_dry_run_reports_what_the_import_then_refuses(old, new, run, stores):

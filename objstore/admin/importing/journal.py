@@ -50,6 +50,7 @@ _KEYS = """
 SELECT key FROM listed WHERE key > :after UNION SELECT key FROM records WHERE bucket = :bucket AND key > :after
 ORDER BY key LIMIT :rows
 """
+_OF_SOURCE = f"SELECT DISTINCT key FROM listed WHERE key > :after AND side = {SOURCE} ORDER BY key LIMIT :rows"
 _UNLISTED = f"""
 SELECT key FROM listed WHERE key > :after GROUP BY key HAVING min(side) = {DESTINATION} ORDER BY key LIMIT :rows
 """
@@ -192,6 +193,10 @@ class ImportJournal:
 
     def has_listed(self, side: int, key: str) -> bool:
         return bool(self._rows("SELECT 1 FROM listed WHERE key = ? AND side = ? LIMIT 1", (key, side)))
+
+    def source_keys(self) -> Iterator[str]:
+        """Yields the keys of the source's listing, in order."""
+        return self._paged(_OF_SOURCE, "")
 
     def unlisted_keys(self) -> Iterator[str]:
         """Yields the keys that only the destination's listing has."""

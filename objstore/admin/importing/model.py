@@ -136,5 +136,8 @@ class ReadingAheadPair(Protocol):
 class HidingPair(Protocol):
     """A BucketPair whose source may omit keys from its listing."""
 
-    def hidden_keys(self) -> Iterator[str]:
-        """Yields each key that may exist although the journal's listing of the source lacks it."""
+    def hidden_keys(self, gaps: list[str]) -> Iterator[str]:
+        """Yields each key that may exist although the journal's listing of the source lacks it.
+
+        gaps: Receives a reason for whatever the source may have, but does not reveal.
+        """

@@ -176,7 +176,7 @@ class ImportPass:
         journal.add_listing(SOURCE, self._counted(pair, pair.source_versions()))
         journal.add_listing(DESTINATION, self._counted(pair, pair.destination_versions()))
         if isinstance(pair, HidingPair):
-            for key in pair.hidden_keys():
+            for key in pair.hidden_keys(reasons):
                 journal.add_listing(SOURCE, pair.source_versions(key))
         progress = self.workers.progress = PlannedProgress(is_complete=True)
         counts.unchanged = counts.foreign_keys = counts.failed = 0  # Each visit of a bucket finds them again.

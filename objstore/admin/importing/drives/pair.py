@@ -77,7 +77,7 @@ class DriveBucketPair(S3BucketPair):
                     self._unknown[each.name] = version.refusal
             yield from listed_versions(each)
 
-    def hidden_keys(self) -> Iterator[str]:
+    def hidden_keys(self, gaps: list[str]) -> Iterator[str]:
         return iter(())
 
     def read_ahead(self, keys: Iterable[str]) -> Iterator[str]:

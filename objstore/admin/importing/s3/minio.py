@@ -2,13 +2,14 @@
 
 MinIO stores an object as a folder, and its listings do not look into the folder of an object. While `a` exists, even as
 a delete marker, they omit `a/b` and `a/c/d`. The prefix `a/` finds nothing, so a hidden key can only be looked up by
-its name. The import knows the names that it has copied before, and those in the operator's file.
+its name. The import knows the names that it has copied before, and searches MinIO's drives for the others, unless the
+operator has listed them in a file.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from itertools import chain, islice
@@ -16,8 +17,10 @@ from pathlib import Path
 
 from objstore.admin.importing.journal import SOURCE, ImportJournal
 from objstore.admin.importing.minio_admin import MinioAdmin, parsing
+from objstore.admin.importing.s3.minio_search import key_of_folder, keys_below
 from objstore.admin.importing.settings import SettingsLedger
 from objstore.authz.policy.minio_policies import bucket_policy
+from objstore.client.errors import ClientError, Stopped
 from objstore.client.s3 import S3Refused
 from objstore.copying.s3.listing import versions_of
 from objstore.copying.version import MARKER, ListedObject, listed_ticks
@@ -25,8 +28,12 @@ from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 
 _MAY_HIDE = (
-    "MinIO does not list a key such as a/b while an object a exists, so such keys are not copied; "
-    "if your applications use both forms, add --hidden-keys as in doc/operations/import.md"
+    "MinIO does not list a key such as a/b while an object a exists, and the search for such keys has failed ({}); "
+    "use MinIO's root key, or add --hidden-keys as in doc/operations/import.md"
+)
+_MAY_LACK_VERSIONS = (
+    "{}: only the current version is copied, because MinIO does not list a key below another object; to copy any "
+    "older ones, import from its drives"
 )
 
 
@@ -68,20 +75,31 @@ class MinioSource:
             lambda value: self.destination.set_quota(name, int(value or 0)),
         )
 
-    def hidden_keys(self, bucket: str, journal: ImportJournal, *, is_versioned: bool) -> Iterator[str]:
-        """See HidingPair. Also raises OSError."""
-        if self.key_file is None:
-            self.notice(_MAY_HIDE)
-        for key in chain(journal.unlisted_keys(), self._keys_in_file(bucket)):
+    def search(self, bucket: str, journal: ImportJournal, gaps: list[str]) -> list[str]:
+        """Returns the keys that may be hidden. If they cannot be found, it adds the reason to `gaps`."""
+        if self.key_file is not None:
+            return []
+        try:
+            return sorted(set(keys_below(self.admin, bucket, journal.source_keys())))
+        except Stopped:
+            raise
+        except ClientError as error:
+            gaps.append(_MAY_HIDE.format(error))
+            return []
+
+    def hidden_keys(
+        self, bucket: str, journal: ImportJournal, found: Iterable[str], gaps: list[str], *, is_versioned: bool
+    ) -> Iterator[str]:
+        """See HidingPair. `found` is the result of search(). Also raises OSError."""
+        for key in chain(journal.unlisted_keys(), found, self._keys_in_file(bucket)):
             parents = (key[:index] for index, character in enumerate(key) if character == "/")
             parent = next((each for each in parents if journal.has_listed(SOURCE, each)), None)
             if parent is not None and not journal.has_listed(SOURCE, key):
                 yield key
                 if journal.has_listed(SOURCE, key):
-                    limit = ", but may lack their older versions" if is_versioned else ""
-                    self.notice(
-                        f"{bucket}: the object {parent} hides keys; the import copies those that it knows{limit}"
-                    )
+                    self.notice(f"{bucket}: the object {parent} hides keys, which the import looks up by their names")
+                    if is_versioned and not any(versions_of(self.admin.s3, bucket, key, is_versioned=True)):
+                        gaps.append(_MAY_LACK_VERSIONS.format(key))
 
     def current_version(self, bucket: str, key: str, *, is_versioned: bool) -> list[ListedObject]:
         """Returns the version, if any, of a key that even a listing with its own prefix omits."""
@@ -108,4 +126,4 @@ class MinioSource:
             for line in lines:
                 name, _, key = line.removesuffix("\n").removeprefix("./").partition("/")
                 if name == bucket and key:
-                    yield f"{key.removesuffix('__XLDIR__')}/" if key.endswith("__XLDIR__") else key
+                    yield key_of_folder(key)

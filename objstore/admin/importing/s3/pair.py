@@ -89,6 +89,8 @@ class S3BucketPair:
         """The optional headers that the destination has refused, with its error codes."""
         self._unprotected: set[int] = set()
         """The numbers of the records whose copies may lack a lock or tags."""
+        self._hidden: list[str] | None = None
+        """The result of the search for the keys that MinIO does not list."""
 
     def prepare(self) -> list[str]:
         reasons: list[str] = []
@@ -111,10 +113,14 @@ class S3BucketPair:
             return versions
         return iter(list(versions) or self._minio.current_version(self.source_name, key, is_versioned=is_versioned))
 
-    def hidden_keys(self) -> Iterator[str]:
+    def hidden_keys(self, gaps: list[str]) -> Iterator[str]:
         if self._minio is None:
             return iter(())
-        return self._minio.hidden_keys(self.source_name, self._journal, is_versioned=self._facts.is_source_versioned)
+        if self._hidden is None:  # The search takes longer than a listing, so a pass does not repeat it.
+            self._hidden = self._minio.search(self.source_name, self._journal, gaps)
+        return self._minio.hidden_keys(
+            self.source_name, self._journal, self._hidden, gaps, is_versioned=self._facts.is_source_versioned
+        )
 
     def destination_versions(self, key: str | None = None) -> Iterator[ListedObject]:
         return versions_of(self._destination, self.name, key, is_versioned=self._facts.is_versioned, headers=OWN_IDS)
