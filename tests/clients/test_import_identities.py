@@ -320,7 +320,7 @@ def test_the_import_says_what_it_leaves_out(cluster, old, new, run):
     assert run("--identities", "no") == {"unchanged": 1} and "service accounts" not in run.notices
     assert run.text("plain=other", "--identities", "yes")[0] == 2
     run.user, run.key = "no-admin", secret_of("no-admin")
-    assert run.rehearsed() == {"unchanged": 1}
+    assert run.rehearsed("--hidden-keys", "/dev/null") == {"unchanged": 1}
     assert "lacks admin:ExportIAM" in run.notices and "quotas are not copied" in run.notices
     assert "AccessDenied" in refused(run("--identities", "yes", code=3))["identities"]
     assert new.mc("admin user ls @") == []
