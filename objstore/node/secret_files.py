@@ -44,7 +44,7 @@ def secret_files(directory: ClusterDirectory) -> Iterator[Path]:
     if is_generated(etc / KEYMASTER_FILE):
         yield etc / KEYMASTER_FILE
     yield from (etc / name for name in _NAMES)
-    yield from (tls.key, tls.authority_key)
+    yield from (tls.key, tls.authority_key, tls.cluster_authority_key)
 
 
 def repair_modes(directory: ClusterDirectory) -> list[str]:

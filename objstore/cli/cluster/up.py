@@ -57,6 +57,7 @@ from objstore.node import (
 )
 from objstore.node.checks import check_cluster_directory
 from objstore.node.drive_checks import unusable_drives
+from objstore.node.key_follower import fetch_key_before_start, with_key_follower
 from objstore.node.secret_files import repair_modes
 from objstore.node.serve import programs
 from objstore.node.site import with_site_follower
@@ -193,7 +194,8 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
         kept_options.apply(directory, arguments, terminal.report_problem)
     _move_addresses(directory, arguments)
     has_daemons, has_console = not arguments.no_daemons, not arguments.no_console
-    if not wait_for_addresses(directory, terminal, has_console=has_console):
+    has_addresses = wait_for_addresses(directory, terminal, has_console=has_console)
+    if not (has_addresses and fetch_key_before_start(directory, terminal.report_problem)):
         terminal.say_if_open("stopped before the node had started")
         return OK
     _check_drives(directory, arguments, terminal)
@@ -343,7 +345,9 @@ def supervise(
             extra = [each for each in (rsync, agent_program, steps_program, creation.program()) if each is not None]
             host = agent_program or steps_program
             extra = [drive_keeper.with_keeper(each, directory) if each is host else each for each in extra]
-            extra += [with_site_follower(config_follower.program(directory, lease), directory)] if lease else []
+            if lease:
+                follower = with_key_follower(config_follower.program(directory, lease), directory)
+                extra.append(with_site_follower(follower, directory))
             gated = [_gated(_with_stack(each, dual_stack_roles), directory) for each in servers]
             serving = programs(gated, directory.log, directory.request_history, lease, directory)
             if grace_s is not None:

@@ -17,6 +17,7 @@ from objstore.cluster.formation.peer_list import PeerListError, parse_peer, pars
 from objstore.cluster.formation.secret import SECRET_CHARACTERS_MIN, read_key
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.setup.init import InitError, InitPlan, check_directory
+from objstore.cluster.trust import join_token
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.node.formation import PeerSettings, in_child_process, prepare_node
@@ -62,6 +63,7 @@ def prepare(
     """
     drives = tuple(arguments.drives or [directory.root / "drives" / DEVICE])
     settings = replace(_settings(arguments, init.plan_of_node(arguments), drives), is_restored=is_restored)
+    settings = replace(settings, token=_join_token(terminal.environ))
     cluster_secret = _cluster_secret(directory, terminal)
     if lock.is_held(directory.run):
         return None
@@ -110,6 +112,13 @@ def _settings(arguments: argparse.Namespace, plan: InitPlan, drives: tuple[Path,
     if plan.base_port not in _NODE_PORTS:
         raise CommandError(f"--node-port {plan.base_port}: expected {_NODE_PORTS[0]} to {_NODE_PORTS[-1]}", code=USAGE)
     return PeerSettings(peers, host, plan, drives)
+
+
+def _join_token(environ: Mapping[str, str]) -> join_token.Token | None:
+    try:
+        return join_token.parse(text) if (text := secret(environ, join_token.VARIABLE)) else None
+    except join_token.TokenError as error:
+        raise CommandError(f"{join_token.VARIABLE} {error}", code=USAGE) from None
 
 
 def _cluster_secret(directory: ClusterDirectory, terminal: Terminal) -> str:
