@@ -14,6 +14,8 @@ from objstore.authz.bucket_access import BucketAccess, bucket_access
 from objstore.authz.evaluation import session_policy_of
 from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.iam.service import principal_of
+from objstore.authz.impersonation import without_caller
+from objstore.authz.link_keys import LINK_HOLDER
 from objstore.authz.operation import S3Request
 from objstore.authz.policy.actions import LOCK_ACTIONS, SWIFT_ACL_ACTIONS
 from objstore.authz.request_parser import visible_container, visible_path
@@ -62,6 +64,9 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     if is_preauthorized and is_exempt(environ):
         return None
     refused = _denial(request, acl, info, is_preauthorized)
+    if refused is None and LINK_HOLDER in environ:
+        environ[LINK_HOLDER](of_holder := without_caller(environ))
+        refused = _denial(Request(of_holder), acl, info, is_preauthorized=False)
     notes: RequestNotes | None = environ.get(REQUEST_NOTES)
     if notes is not None:
         notes.add_decision(environ, refused is None, visible_path(environ))

@@ -31,6 +31,7 @@ from objstore.authz.bucket_access import (
 from objstore.authz.condition_values import ConditionValues
 from objstore.authz.iam.principal import PRINCIPAL, IamPrincipal
 from objstore.authz.identity import IDENTITY, Identity
+from objstore.authz.namesakes import granted_names
 from objstore.authz.operation import SNAPSHOT_ALIAS, GrantedBy, KeyCoverage, Operation, Permission
 from objstore.authz.policy.actions import (
     BY_BUCKET_ACL,
@@ -197,7 +198,7 @@ class Evaluation:
         self._ids: tuple[str, ...] | None = None
         self._owner = owner_of(self._operation.account)
         names = names_of(environ, self._owner)
-        self._names = frozenset(names)
+        self._names = granted_names(names, environ.get(REMOTE_USER) or "")
         # An ACL's grants to the owner are for the account's administrators, whom the auth filter admits.
         self._grantees = self._names - {self._owner}
         if principal is not None and DELETE_SNAPSHOT in self._actions:

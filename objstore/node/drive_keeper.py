@@ -26,6 +26,7 @@ from pathlib import Path
 
 from objstore.admin.reports.progress_monitor import ProgressMonitor
 from objstore.admin.users.access_key_file import AccessKeyFile
+from objstore.admin.users.removals import check_removals, watch_removals
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.etc_checksums import MISSING, DamagedFile, damaged_files, record_checksums
 from objstore.cluster.formation.secret import is_from_root_keys, read_key
@@ -122,6 +123,7 @@ def repair_files(
 
 def keep_now(directory: ClusterDirectory) -> list[str]:
     """Runs one pass for a process that must have no threads, and returns its problems."""
+    check_removals(directory)
     problems: list[str] = expendable.result_of(partial(DriveKeeper(directory).run_pass, _SUPERVISOR_S))
     return problems
 
@@ -176,11 +178,13 @@ def _copy_patiently(directory: ClusterDirectory) -> tuple[bool, list[str]]:
 
 
 def with_keeper(program: Program, directory: ClusterDirectory) -> Program:
-    """Returns a Program that also runs the passes and the progress monitor. Their threads may end at any moment."""
+    """Returns a Program that also runs the passes, the progress monitor and the watch for removed users. Their
+    threads may end at any moment."""
 
     def run(worker: Worker) -> None:
         threading.Thread(target=DriveKeeper(directory).run_forever, daemon=True).start()
         threading.Thread(target=ProgressMonitor(directory, SystemClock()).run_forever, daemon=True).start()
+        threading.Thread(target=watch_removals, args=(directory,), daemon=True).start()
         program.run(worker)
 
     return replace(program, run=run)

@@ -30,6 +30,7 @@ from datetime import UTC, datetime
 from urllib.parse import quote, unquote
 
 from objstore.authz import built_in_users
+from objstore.authz.namesakes import generation_name
 from objstore.config.settings import SettingProblem
 from objstore.config.site import SitePairing
 from objstore.core.hashing import HashSecrets
@@ -223,7 +224,7 @@ def default_pair(key: bytes, user: User) -> KeyPair:
     """Returns the default pair of a user. `key` is the result of cluster_key()."""
 
     def digest(purpose: str) -> bytes:
-        text = f"objstore access key, {purpose}\0{user.identity}\0{user.key}"
+        text = f"objstore access key, {purpose}\0{generation_name(user.identity, user.generation)}\0{user.key}"
         return hmac.digest(key, text.encode("utf-8", "surrogateescape"), "sha256")
 
     return KeyPair(_id_of(digest("id")), user.identity, _secret_of(digest("secret")), name="default", is_default=True)
