@@ -47,7 +47,7 @@ from objstore.s3.failures import BEHAVIOUR, TARGET, as_slow_down, failure_respon
 from objstore.s3.forms.upload import FormUpload
 from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
-from objstore.s3.minio_admin.endpoint import MINIO_PREFIX, admin_response, is_admin_request
+from objstore.s3.minio_admin.endpoint import MINIO_PREFIX, admin_response, is_admin_request, with_advice
 from objstore.s3.minio_behaviour import stored_target, switched_on
 from objstore.s3.operations import sts
 from objstore.s3.operations.copying import SOURCE_HEADER
@@ -104,7 +104,7 @@ class S3:
         if is_website:
             return self._serve(environ, start_response, bucket, is_website=True)
         if environ["PATH_INFO"].startswith(MINIO_PREFIX) and is_admin_request(environ, bucket):
-            return self._serve(environ, start_response, None, is_admin=True)
+            return self._serve(environ, with_advice(environ, start_response), None, is_admin=True)
         if is_signed(environ):
             return self._serve(environ, start_response, bucket)
         name = _anonymous_bucket(environ, bucket)

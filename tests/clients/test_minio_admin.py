@@ -330,6 +330,12 @@ def test_a_script_adds_a_webhook_that_gets_the_same_metadata_from_both_stores(st
     assert ours[1]["s3:ObjectCreated:Put", "put"][1]["X-Amz-Meta-My_key"] == "a b"
 
 
+@pytest.mark.parametrize("kind", ["bucket", "iam"])
+def test_a_refused_export_names_the_equivalent(cluster, tmp_path, kind):
+    done = run("{}:{}".format(*cluster.address), tmp_path, ["mc", "--json", "admin", "cluster", kind, "export", "s"])
+    assert done.returncode == 1 and "501 Not Implemented. Use: objstore import" in done.stdout
+
+
 def test_the_sdk_gets_the_same_results_from_both_stores(stores, tmp_path):
     program = [tools.python_with("s3"), Path(__file__).with_name("with_minio_admin.py")]
     results = []

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import re
 from functools import partial
+from typing import Any
 
 from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.iam.service import IDENTITIES, AccessKeyTaken, DirectoryChangeRefused, IdentityService
 from objstore.core.activity.record import ADMIN
 from objstore.core.s3_signing import ALGORITHM
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import TRANSACTION_ID, Environ, WSGIApp
+from objstore.http.wsgi.environ import TRANSACTION_ID, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
@@ -26,7 +27,7 @@ from objstore.s3.iam.endpoint import check_credentials
 from objstore.s3.iam.query import QueryRefused
 from objstore.s3.minio_admin.call import AdminCall
 from objstore.s3.minio_admin.messages import AdminRefused, denied, json_response
-from objstore.s3.minio_admin.routes import ROUTES, unsupported
+from objstore.s3.minio_admin.routes import ROUTES, advice_for, unsupported
 from objstore.s3.protocol.query import query_of
 from objstore.s3.settings import S3Settings
 
@@ -39,6 +40,17 @@ _BODY_BYTES_MAX = 256 << 10
 def is_admin_request(environ: Environ, bucket_of_host: str | None) -> bool:
     """Returns whether a path belongs to the admin API. The host minio.DOMAIN may name the server, and not a bucket."""
     return bucket_of_host in (None, "minio") and _PATH.fullmatch(environ["PATH_INFO"]) is not None
+
+
+def with_advice(environ: Environ, start_response: StartResponse) -> StartResponse:
+    """Repeats the advice for an export in the status line, because `mc` discards the body of that response."""
+    name = environ["PATH_INFO"].rpartition("/")[2]
+
+    def start(status: str, *rest: Any) -> Any:
+        is_unsupported = int(status[:3]) == HTTPStatus.NOT_IMPLEMENTED
+        return start_response(f"{status}. {advice_for(name)}" if is_unsupported else status, *rest)
+
+    return start if name.startswith("export-") else start_response
 
 
 def admin_response(

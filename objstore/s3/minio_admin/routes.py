@@ -55,5 +55,10 @@ _EQUIVALENTS = {
 
 
 def unsupported(name: str) -> AdminRefused:
-    advice = next((text for pattern, text in _EQUIVALENTS.items() if re.match(pattern, name)), "See: objstore --help")
-    return not_implemented(f"This store does not serve the route {name[:64]!r} of MinIO's admin API. {advice}")
+    return not_implemented(
+        f"This store does not serve the route {name[:64]!r} of MinIO's admin API. {advice_for(name)}"
+    )
+
+
+def advice_for(name: str) -> str:
+    return next((text for pattern, text in _EQUIVALENTS.items() if re.match(pattern, name)), "See: objstore --help")

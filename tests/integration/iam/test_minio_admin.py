@@ -6,6 +6,7 @@ import time
 import pytest
 
 from objstore.http.wsgi import capabilities
+from objstore.s3.minio_admin.endpoint import with_advice
 from tests.s3.signing import UNSIGNED, Signer, sha256
 from tests.support.both_apis import HOST, Site
 from tests.support.iam import OWNER, Iam, allow, new_name, policy, trusting
@@ -36,6 +37,13 @@ def test_no_admin_request_names_an_object_and_other_keys_of_the_bucket_minio_wor
     keys = ["admin", "admin/notes.txt", "admin/v3.txt", "photo"]
     assert [site.s3(OWNER, "PUT", f"/minio/{key}", b"body").status for key in keys] == [200] * 4
     assert site.swift(OWNER, "GET", "/minio").body.decode().split() == keys
+
+
+def test_the_status_line_of_a_refused_export_names_our_equivalent():
+    lines = []
+    for route, status in (("export-iam", "501 Not Implemented"), ("export-iam", "503 Busy"), ("heal", "501 No")):
+        with_advice({"PATH_INFO": PREFIX + route}, lambda line, headers: lines.append(line))(status, [])
+    assert lines[0].startswith("501 Not Implemented. Use: objstore import") and lines[1:] == ["503 Busy", "501 No"]
 
 
 @pytest.mark.parametrize(
