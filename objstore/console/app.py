@@ -2,7 +2,9 @@
 
     GET  /                     the pages and their files (page_files.py)
     GET  /api/v1/storage       the address of the Swift API
-    POST /api/v1/logins        a Keystone token
+    POST /api/v1/challenges    the first step of a login at the proxy (sessions.py)
+    DELETE /api/v1/session     a logout
+    POST /api/v1/logins        a login at Keystone
     POST /api/v1/openid-…      the two steps of a login with OpenID Connect (openid/login.py)
     POST /api/v1/links         the signature of a temporary URL
     …    /auth/v1.0, /v1/…     the Swift API with /info, forwarded to the local proxy (forwarding.py)
@@ -38,14 +40,16 @@ from objstore.config.settings import reads
 from objstore.console.api import check, cluster, drives, event_targets, logs, nodes, records, site, usage, users
 from objstore.console.api import settings as settings_api
 from objstore.console.api.request import AdminRequest, ConsoleRefused
-from objstore.console.callers import ConsoleAuthenticator
+from objstore.console.callers import ConsoleAuthenticator, ConsoleUser
 from objstore.console.endpoint import Endpoint
 from objstore.console.forwarding import ProxyForwarder
 from objstore.console.keystone_login import KeystoneLogin
 from objstore.console.openid.login import OpenIdLogin
 from objstore.console.openid.setup import configured_login
 from objstore.console.page_files import PageFiles
+from objstore.console.password_transport import check_password_transport, password_transport
 from objstore.console.recording import record_when_finished, recorder_beside
+from objstore.console.sessions import SessionApi
 from objstore.console.settings import ConsoleSettings
 from objstore.core.activity.redaction import abbreviated
 from objstore.core.errors import DomainError
@@ -78,6 +82,7 @@ class ConsoleApp:
         pages: PageFiles,
         endpoint: Endpoint,
         callers: ConsoleAuthenticator,
+        sessions: SessionApi,
         keystone: KeystoneLogin | None,
         directory: ClusterDirectory | None,
         forwarder: ProxyForwarder | None = None,
@@ -95,6 +100,7 @@ class ConsoleApp:
         self._pages = pages
         self._endpoint = endpoint
         self._callers = callers
+        self._sessions = sessions
         self._keystone = keystone
         self._directory = directory
         self._forwarder = forwarder
@@ -146,20 +152,39 @@ class ConsoleApp:
     def storage(self, request: management.Request) -> management.Response:
         methods = {"key": self._callers.have_keys, "keystone": self._keystone, "openid": self._openid}
         logins = [name for name, method in methods.items() if method]
-        found = {"endpoint": self._storage_url(request), "version": __version__, "logins": logins}
+        found = {
+            "endpoint": self._storage_url(request),
+            "version": __version__,
+            "logins": logins,
+            "password_transport": password_transport(request.environ),
+        }
         if self._forwarder is None:
             return _json(found)
         is_port_mapped = not self._endpoint.configured and _is_port_mapped(request.environ)
         return _json({**found, "forwards": True, "is_port_mapped": is_port_mapped})
 
+    def challenge(self, request: management.Request) -> management.Response:
+        name = Fields.parse(read_body(request, _BODY_MAX), "body").long_text("user", _KEY_MAX)
+        return _json({"challenge": self._sessions.challenge(), "is_access_key": self._callers.is_access_key(name)})
+
+    def log_out(self, request: management.Request) -> management.Response:
+        notes_of(request.environ).user = self._caller(request).name
+        return _json({"missed_nodes": self._sessions.end(request.environ)})
+
+    def _caller(self, request: management.Request) -> ConsoleUser:
+        environ = dict(request.environ)
+        self._sessions.unwrap(environ)
+        return self._callers.authenticate(environ)
+
     def log_in(self, request: management.Request) -> management.Response:
         if self._keystone is None:
             return _error_response(HTTPStatus.NOT_FOUND, "this cluster does not use Keystone; log in at its proxy")
+        check_password_transport(request.environ)
         fields, notes = Fields.parse(read_body(request, _BODY_MAX), "body"), notes_of(request.environ)
         notes.detail = f"name={abbreviated(fields.text('user'))}"
         found = self._keystone.log_in(fields)
         notes.user, notes.detail = fields.text("user"), ""
-        return _json(found)
+        return _json(self._sessions.begin(notes.user, found))
 
     def begin_openid_login(self, request: management.Request) -> management.Response:
         return _json(self._openid_login().begin(Fields.parse(read_body(request, _BODY_MAX), "body")))
@@ -168,7 +193,7 @@ class ConsoleApp:
         found = self._openid_login().finish(Fields.parse(read_body(request, _BODY_MAX), "body"), request.environ)
         notes = notes_of(request.environ)
         notes.user, notes.detail = found["user"], f"role={found['role']}"
-        return _json(found)
+        return _json(self._sessions.begin(notes.user, found))
 
     def _openid_login(self) -> OpenIdLogin:
         if self._openid is None:
@@ -185,7 +210,7 @@ class ConsoleApp:
     def _administer(
         self, request: management.Request, handler: Callable[[AdminRequest], object], name: str
     ) -> management.Response:
-        caller = self._callers.authenticate(request.environ)
+        caller = self._caller(request)
         if caller.status != HTTPStatus.OK:
             return _error_response(caller.status, "expected a valid token in X-Auth-Token")
         notes = notes_of(request.environ)
@@ -222,12 +247,14 @@ class ConsoleApp:
 
 ROUTES: Mapping[tuple[str, str], Callable[[ConsoleApp, management.Request], management.Response]] = {
     ("GET", "/api/v1/storage"): ConsoleApp.storage,
+    ("POST", "/api/v1/challenges"): ConsoleApp.challenge,
+    ("DELETE", "/api/v1/session"): ConsoleApp.log_out,
     ("POST", "/api/v1/logins"): ConsoleApp.log_in,
     ("POST", "/api/v1/openid-requests"): ConsoleApp.begin_openid_login,
     ("POST", "/api/v1/openid-logins"): ConsoleApp.finish_openid_login,
     ("POST", "/api/v1/links"): ConsoleApp.link,
 }
-_RECORDED_ROUTES = {route for route in ROUTES if route[0] == "POST"}
+_RECORDED_ROUTES = {route for route in ROUTES if route[0] != "GET"} - {("POST", "/api/v1/challenges")}
 ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("GET", "/api/v1/cluster"): cluster.status,
     ("GET", "/api/v1/requests"): cluster.requests,
@@ -328,7 +355,8 @@ def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ConsoleApp
     openid = configured_login(settings, proxy)
     recorder = recorder_beside(proxy)
     pages = PageFiles.of_package(urlsplit(settings.public_url).path)
-    return ConsoleApp(pages, endpoint, callers, keystone, directory, forwarder, openid, recorder)
+    sessions = SessionApi.of_proxy(proxy.swift_dir)
+    return ConsoleApp(pages, endpoint, callers, sessions, keystone, directory, forwarder, openid, recorder)
 
 
 def _proxy_conf(settings: ConsoleSettings, global_conf: Mapping[str, str]) -> Path:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from objstore.authz.access_keys import CombinedAccessKeys, UserDirectoryUnavailable
 from objstore.authz.identity import IDENTITY, Identity
 from objstore.config.inifile import IniFile
 from objstore.config.loader import load_filters
@@ -48,7 +49,22 @@ class ConsoleAuthenticator:
         names = [name for name in pipeline(proxy)[:-1] if canonical(name) in _FILTERS]
         self.have_keys = not _WITH_KEYS.isdisjoint(map(canonical, names))
         # A plain 200 takes the place of the proxy. A request that reaches it was not refused by any filter.
-        self._pipeline: WSGIApp = load_filters(proxy, names, Response(HTTPStatus.OK))
+        self._pipeline: WSGIApp = Response(HTTPStatus.OK)
+        sources = []
+        for name in reversed(names):
+            self._pipeline = load_filters(proxy, [name], self._pipeline)
+            sources += [self._pipeline.access_keys] if hasattr(self._pipeline, "access_keys") else []
+        self._keys = CombinedAccessKeys(sources)
+
+    def is_access_key(self, name: str) -> bool:
+        """Returns whether a login's name is an access key. Only one that the operator has chosen can have a colon."""
+        if ":" not in name:
+            return True
+        try:
+            key = self._keys.find(name)
+        except UserDirectoryUnavailable:
+            return False
+        return key is not None and key.user != name
 
     def authenticate(self, environ: Environ) -> ConsoleUser:
         """Authenticates a request to the console without modifying its environ."""

@@ -16,6 +16,7 @@ from urllib.parse import quote, unquote
 
 from objstore.cluster.local.servers import ServerFile
 from objstore.console.api.request import ConsoleRefused
+from objstore.console.password_transport import check_password_transport
 from objstore.http.client.external import ServiceClient, ServiceError, ServiceTrust, StreamedServiceResponse
 from objstore.http.server.console_channel import ENVIRON_KEY, ConsoleChannel, channel_to
 from objstore.http.status import HTTPStatus
@@ -80,6 +81,8 @@ class ProxyForwarder:
         """Responds as a WSGI application. Raises ConsoleRefused, or the error of reading the request's body."""
         if "HTTP_TRANSFER_ENCODING" in environ:
             raise ConsoleRefused(HTTPStatus.LENGTH_REQUIRED, "expected Content-Length; send streams to the proxy")
+        if "HTTP_X_AUTH_KEY" in environ or "HTTP_X_STORAGE_PASS" in environ:
+            check_password_transport(environ)
         path = quote(_proxy_path(environ["PATH_INFO"]), encoding="latin-1")
         query = quote(environ.get("QUERY_STRING", ""), safe="%&=+/:,;@", encoding="latin-1")
         length = int(environ.get("CONTENT_LENGTH") or 0)

@@ -14,6 +14,7 @@ from functools import partial
 
 from objstore.admin.configuration.credentials import is_credential
 from objstore.admin.configuration.replica import ConfigReplica, latest_of_nodes
+from objstore.authz.console_sessions import LOGOUTS_ENTRY
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.configuration.agreement import UNCONFIRMED_FILE
 from objstore.cluster.configuration.record import read_record
@@ -90,7 +91,7 @@ class ConfigFollower:
         record = read_record(self._directory)
         latest = record.config.merged(stored).entries
         missing = [name for name, entry in latest.items() if entry != record.config.entries.get(name)]
-        is_current = not any(map(is_credential, missing)) and SITE_ENTRY not in missing
+        is_current = not any(map(is_credential, missing)) and {SITE_ENTRY, LOGOUTS_ENTRY}.isdisjoint(missing)
         if is_current and (self._lease.left_s > 0 or not (missing or record.needs_reload)):
             self._renew(began_s)
         with replica.files.locked(_LOCK_S):

@@ -14,6 +14,7 @@ from typing import Any
 
 from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys
 from objstore.authz.check import denial, is_owner
+from objstore.authz.console_sessions import TOKEN_PREFIX
 from objstore.authz.iam.service import IDENTITIES
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import Cluster, load_cluster
@@ -59,6 +60,7 @@ from objstore.object_access.store import ObjectStore
 from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
+from objstore.proxy.console_sessions import CHALLENGE, TOKEN, ConsoleSessions
 from objstore.proxy.deletion_evidence import DeletionEvidence
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.proxy.filter_services.bucket_replication import replication_services
@@ -199,6 +201,7 @@ class ProxyApp:
         infos, deletions, names = self.infos, self._deletions, self._bucket_names
         holds = PartHolds(deletions.write_row, self._services.clock)
         identities = self.access_keys
+        sessions, prefix_length = ConsoleSessions(self._services.cluster), len(TOKEN_PREFIX)
         collector = self._collector if self._collects else None
         evidence = DeletionEvidence(infos)
         readiness = ClusterReadiness(self._services)
@@ -223,6 +226,11 @@ class ProxyApp:
             environ[REPLICATION_TARGETS] = replication_targets
             if collector is not None:
                 environ[SMALL_OBJECTS] = collector
+            if TOKEN in environ and environ[TOKEN][:prefix_length] == TOKEN_PREFIX:
+                sessions.unwrap(environ)
+            if CHALLENGE in environ:
+                keys = CombinedAccessKeys([identities.external_users, identities])
+                start_response = sessions.log_in(environ, start_response, keys)
             if "HTTP_ORIGIN" in environ:
                 if for_accounts.allows(environ["HTTP_ORIGIN"]):
                     environ[SCRIPTS] = for_accounts

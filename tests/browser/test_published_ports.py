@@ -10,29 +10,36 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.cluster.setup import console_file
+from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.runtime.disk.fs import Fs
 from tests.browser.conftest import KEY
 from tests.support.cluster import Cluster, objstore, until
 
 
-def pump(source, target):
+def pump(source, target, seen=None):
     with suppress(OSError):
         while block := source.recv(65536):
+            if seen is not None:
+                seen += block
             target.sendall(block)
     with suppress(OSError):
         target.shutdown(socket.SHUT_WR)
 
 
 @contextmanager
-def published(cluster, scheme="http"):
-    """Forwards a new port to the console only, and yields its URL under a name that only the browser knows."""
+def published(cluster, scheme="http", sent=None):
+    """Forwards a new port to the console only, and yields its URL under a name that only the browser knows.
+
+    sent: A bytearray that receives what the browser sends.
+    """
     from tests.browser.person import HOST_NAME
 
     class Connection(socketserver.BaseRequestHandler):
         def handle(self):
             with socket.create_connection(("127.0.0.1", urlsplit(cluster.console_url).port)) as console:
-                threading.Thread(target=pump, args=(self.request, console), daemon=True).start()
+                threading.Thread(target=pump, args=(self.request, console, sent), daemon=True).start()
                 pump(console, self.request)
 
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Connection) as server:
@@ -64,11 +71,36 @@ def uploads_and_downloads(person, tmp_path):
     return file
 
 
+def root_key(cluster):
+    """Gives the cluster a key pair of the operator's choice, whose sessions can share links."""
+    pair = KeyPair.chosen("root", "admin:admin", "a-secret-of-the-root-user")
+    AccessKeyFile.open(cluster.directory, Fs()).put(pair)
+    return pair.id, pair.secret
+
+
+def test_plain_http_carries_neither_a_password_nor_a_secret_key_and_a_logout_ends_the_token(cluster, person, user):
+    sent, (key_id, secret) = bytearray(), root_key(cluster)
+    with published(cluster, sent=sent) as url:
+        person.opens(url)
+        person.types("Access key or user", user)
+        person.types("Secret key or password", KEY)
+        person.presses("Log in")
+        until(lambda: "needs HTTPS" in person.runs("return document.querySelector('.wrong').innerText"), "a refusal")
+        person.logs_in(key_id, secret)
+        token = {"X-Auth-Token": person.runs("return JSON.parse(sessionStorage['objstore.session']).token")}
+        assert cluster.raw_request("HEAD", "/v1/AUTH_admin", headers=token)[0] in (200, 204)
+        person.presses("Log out")
+        person.sees("Secret key or password")
+        assert "forgotten" not in person.page()
+        assert cluster.raw_request("HEAD", "/v1/AUTH_admin", headers=token)[0] == 401
+    assert b"X-Auth-Signature" in sent and secret.encode() not in sent and KEY.encode() not in sent
+
+
 @pytest.mark.long
-def test_uploads_downloads_and_links_work_through_a_published_port(cluster, person, user, tmp_path):
+def test_uploads_downloads_and_links_work_through_a_published_port(cluster, person, tmp_path):
     with published(cluster) as url:
         person.opens(url)
-        person.logs_in(user, KEY)
+        person.logs_in(*root_key(cluster))
         creates_bucket(person)
         uploads_and_downloads(person, tmp_path)
         person.presses("Share")

@@ -36,6 +36,12 @@ def login(cluster):
     return urlsplit(headers["x-storage-url"]).path, {"X-Auth-Token": headers["x-auth-token"]}
 
 
+def test_a_password_is_refused_on_a_plain_connection_from_another_machine(cluster):
+    credentials = {"Host": "nas:8090", "X-Auth-User": "admin:admin", "X-Auth-Key": cluster.key("admin:admin")}
+    status, _, body = send(cluster.console_url, "GET", "/auth/v1.0", credentials)
+    assert status == 403 and b"needs HTTPS" in body
+
+
 @pytest.mark.parametrize(("allowed", "status"), [(CLIENT, 200), ("127.0.0.1", 403)])
 @pytest.mark.parametrize("claim", [{}, {"X-Forwarded-For": "127.0.0.1", "X-Objstore-Console": "x https 127.0.0.1"}])
 def test_a_policy_sees_the_clients_address(cluster, login, allowed, status, claim):

@@ -27,6 +27,7 @@ from objstore.admin.configuration.credentials import (
 from objstore.admin.configuration.ini_edits import IniDraft, IniPlace
 from objstore.admin.section_file import editing
 from objstore.admin.supervisor import reload_and_wait
+from objstore.authz.console_sessions import LOGOUTS_ENTRY
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import ConfigRecord, read_record, write_record
 from objstore.cluster.directory import ClusterDirectory
@@ -238,7 +239,7 @@ class NodeFiles:
 
 def _needs_no_line(name: str) -> bool:
     """Returns whether the servers read an entry from the record itself."""
-    return is_limit_entry(name) or name == SITE_ENTRY
+    return is_limit_entry(name) or name in (SITE_ENTRY, LOGOUTS_ENTRY)
 
 
 def _states(record: ConfigRecord, config: ClusterConfig, lines: CredentialLines) -> Iterator[CredentialState]:

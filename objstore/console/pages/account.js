@@ -1,6 +1,7 @@
 // The session, and the client of the Swift API at the proxy's address.
 
 import { resellerPrefix } from "./account_names.js";
+import { NEEDS_HTTPS, consoleTakesPasswords, loginSignature, proxyTakesPasswords } from "./credentials.js";
 import { CONSOLE, RequestError, fetchOk } from "./requests.js";
 
 /**
@@ -9,7 +10,7 @@ import { CONSOLE, RequestError, fetchOk } from "./requests.js";
  * clients, or "" if it is unknown. `accessKey` or `role` names what the user has logged in with, if not a password.
  *
  * @typedef {{user: string, token: string, storageUrl: string, endpoint?: string, forwards?: boolean, accessKey?: string, role?: string}} Session
- * @typedef {{endpoint: string, logins: string[], forwards?: boolean, is_port_mapped?: boolean}} StorageInfo
+ * @typedef {{endpoint: string, logins: string[], password_transport: string | null, forwards?: boolean, is_port_mapped?: boolean}} StorageInfo
  */
 
 /** @typedef {{name: string, count: number, bytes: number, last_modified: string}} ContainerRow */
@@ -57,6 +58,24 @@ export function forgetSession() {
 }
 
 /**
+ * Ends a session on all nodes. Returns "", or a notice for the user if it may still be valid.
+ *
+ * @param {Session} session
+ */
+export async function logOut({ token }) {
+    forgetSession();
+    const outcome = "This tab has forgotten the session, but";
+    try {
+        // With keepalive, the request is completed even if the user closes the tab at once.
+        const response = await fetchOk(`${CONSOLE}/api/v1/session`, { method: "DELETE", headers: { "X-Auth-Token": token }, keepalive: true });
+        const { missed_nodes: missed } = await response.json();
+        return missed.length > 0 ? `${outcome} these nodes have not confirmed its end: ${missed.join(", ")}.` : "";
+    } catch (error) {
+        return `${outcome} it may stay valid until it expires. ${/** @type {Error} */ (error).message}`;
+    }
+}
+
+/**
  * Returns the Swift API's address and the login methods ("key", "keystone", "openid"). Throws RequestError.
  *
  * @returns {Promise<StorageInfo>}
@@ -74,7 +93,13 @@ export async function storage() {
  */
 export async function logIn(user, key) {
     const info = await storage();
-    const headers = { "X-Auth-User": wireText(user), "X-Auth-Key": wireText(key) };
+    const { challenge, is_access_key: isAccessKey } = await (await fetchOk(`${CONSOLE}/api/v1/challenges`, { method: "POST", body: JSON.stringify({ user }) })).json();
+    if (!isAccessKey && !proxyTakesPasswords(info)) {
+        throw new RequestError(NEEDS_HTTPS, 403);
+    }
+    /** @type {Record<string, string>} */
+    const proof = isAccessKey ? { "X-Auth-Signature": await loginSignature(key, challenge) } : { "X-Auth-Key": wireText(key) };
+    const headers = { "X-Auth-User": wireText(user), "X-Auth-Challenge": challenge, ...proof };
     const response = await fetchOk(`${rootOf(info)}/auth/v1.0`, { headers }, { 401: "Incorrect user or key." });
     const name = decodeURIComponent(response.headers.get("x-objstore-user") ?? "") || user;
     const url = response.headers.get("x-storage-url") ?? "";
@@ -102,6 +127,9 @@ export async function renewSession(session, change) {
  */
 export async function logInAtKeystone(who) {
     const info = await storage();
+    if (!consoleTakesPasswords(info)) {
+        throw new RequestError(NEEDS_HTTPS, 403);
+    }
     const { token, path } = await (await fetchOk(`${CONSOLE}/api/v1/logins`, { method: "POST", body: JSON.stringify(who) })).json();
     return startSession(who.user, token, rootOf(info) + path, info);
 }

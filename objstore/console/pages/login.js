@@ -1,6 +1,7 @@
 // The login form, for an S3 access key, a user of the cluster and, where they are configured, Keystone and single sign-on.
 
 import { logIn, logInAtKeystone, storage } from "./account.js";
+import { NEEDS_HTTPS, proxyTakesPasswords } from "./credentials.js";
 import { element, icon } from "./dom.js";
 import { leaveForProvider } from "./single_sign_on.js";
 
@@ -18,6 +19,7 @@ export function loginView(entered, notice) {
     const submit = element("button", { type: "submit", class: "main" }, "Log in");
     const signOn = element("button", { type: "button", hidden: true, click: leave }, "Log in with single sign-on");
     const message = element("p", { class: "wrong", role: "alert" }, notice);
+    const limit = element("p", { class: "faint", hidden: true }, NEEDS_HTTPS);
     const form = element(
         "form",
         { submit: enter },
@@ -25,6 +27,7 @@ export function loginView(entered, notice) {
         element("label", {}, "Access key or user", user),
         element("label", {}, "Secret key or password", key),
         ofKeystone,
+        limit,
         message,
         submit,
         signOn,
@@ -46,13 +49,16 @@ export function loginView(entered, notice) {
             entered(await (who.project ? logInAtKeystone(who) : logIn(name, key.value.trim())));
         } catch (error) {
             message.textContent = error instanceof Error ? error.message : String(error);
+            limit.hidden ||= message.textContent === NEEDS_HTTPS;
             submit.disabled = false;
             key.select();
         }
     }
 
     storage().then(
-        ({ logins }) => {
+        (info) => {
+            const { logins } = info;
+            limit.hidden = !logins.includes("key") || proxyTakesPasswords(info);
             ofKeystone.hidden = !logins.includes("keystone");
             signOn.hidden = !logins.includes("openid");
             project.required = !logins.includes("key");

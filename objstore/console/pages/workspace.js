@@ -6,7 +6,7 @@
 //   #/identities, #/identities/…      users, and the account's IAM groups, roles and policies
 //   #/cluster, #/cluster/…            the cluster, for its administrators
 
-import { Account, forgetSession } from "./account.js";
+import { Account, forgetSession, logOut } from "./account.js";
 import { fullName } from "./account_names.js";
 import { Administration } from "./administration.js";
 import { bucketsView } from "./buckets.js";
@@ -56,7 +56,7 @@ export function showAccount(session, left) {
     /** @type {View | null} */
     let view = null;
     let hasLeft = false;
-    const expired = () => leave("Your session has ended. Log in again.");
+    const expired = () => void (logOutButton.disabled || leave("Your session has ended. Log in again."));
     const account = new Account(session, expired);
     const uploads = new Uploads((upload) => view?.uploaded?.(upload));
     const administration = new Administration(session, showCluster, () => account.checkSession());
@@ -98,6 +98,12 @@ export function showAccount(session, left) {
         }
     }
 
+    async function endSession() {
+        logOutButton.disabled = true;
+        uploads.stop();
+        leave(await logOut(session));
+    }
+
     function leave(notice = "") {
         if (hasLeft) {
             return; // Other requests of the ended session were still under way.
@@ -116,10 +122,10 @@ export function showAccount(session, left) {
     const menu = revealButton("menu", "Menu");
     const alarm = element("a", { href: "#/cluster", class: "alarm", hidden: true });
     const closeMenu = () => (menu.ariaExpanded = "false");
-    const logOut = element("button", { type: "button", class: "quiet", click: () => leave() }, "Log out");
+    const logOutButton = element("button", { type: "button", class: "quiet", click: endSession }, "Log out");
     const home = element("a", { href: "#/", class: "brand" }, icon("logo"), "objstore");
     const skip = element("a", { href: "#main", class: "skip", click: toMain }, "Skip to the content");
-    const who = element("div", { class: "who" }, nameOf(session.user), logOut);
+    const who = element("div", { class: "who" }, nameOf(session.user), logOutButton);
     const side = element("header", { class: "side" }, home, menu, links, who);
     side.onclick = ({ target }) => void (/** @type {Element} */ (target).closest("a") && closeMenu());
     side.onkeydown = ({ key }) => void (key === "Escape" && (closeMenu(), menu.focus()));

@@ -41,8 +41,8 @@ def made(tmp_path):
     return make
 
 
-def log_in(app, **changed):
-    answer = call(app, "POST", "/api/v1/logins", body=json.dumps({**ANN, **changed}).encode())
+def log_in(app, host="localhost", **changed):
+    answer = call(app, "POST", "/api/v1/logins", {"Host": host}, json.dumps({**ANN, **changed}).encode())
     return answer.status, json.loads(answer.body)
 
 
@@ -52,7 +52,11 @@ def test_a_token_and_the_path_of_the_account_come_from_keystone(made):
         app = made(keystone.url)
         status, found = log_in(app)
         assert (status, found["path"]) == (200, "/v1/AUTH_photos-id")
-        assert keystone.tokens[found["token"]].description["project"]["name"] == "photos"
+        (issued,) = keystone.tokens
+        assert keystone.tokens[issued].description["project"]["name"] == "photos" and issued not in found["token"]
+        assert call(app, "GET", "/api/v1/users", {"X-Auth-Token": found["token"]}).status == 403
+        status, found = log_in(app, host="nas")
+        assert status == 403 and "needs HTTPS" in found["error"]
         status, found = log_in(app, password="another")
         assert status == 401 and "Incorrect user, password or project" in found["error"]
 

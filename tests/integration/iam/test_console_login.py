@@ -7,11 +7,14 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
+from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.console.app import app_factory
 from objstore.console.openid import setup
 from objstore.http.client.external import ServiceClient
+from objstore.proxy.console_sessions import ConsoleSessions
 from tests.integration.iam.test_roles import WEB_IDENTITY, assume
+from tests.support.console_login import login_headers
 from tests.support.iam import FORM, Iam, allow, new_name, trusting
 from tests.support.wsgi import call
 
@@ -89,6 +92,17 @@ def test_a_user_gets_the_first_role_that_allows_the_user(console, iam, issuer, p
     issuer.claims = {"groups": ["admins"], "email": "ann@example.com"}
     login = log_in(app, issuer)
     assert (login.user, login.role) == ("ann@example.com", admins)
+
+
+def test_an_iam_key_logs_in_by_a_signature(iam, nodes, site):
+    _, signer = iam.user(allow("*"))
+    challenge = ConsoleSessions(load_cluster(nodes.directory)).new_challenge()
+    login = site.request("GET", "/auth/v1.0", login_headers(challenge, signer.access, signer.secret, is_signed=True))
+    token = login.headers["x-auth-token"]
+    assert (
+        token.startswith("CON_")
+        and site.request("PUT", f"/v1/AUTH_alt/{new_name()}", {"x-auth-token": token}).status == 201
+    )
 
 
 @pytest.mark.long
