@@ -5,10 +5,15 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from objstore.admin.configuration.replica import ConfigReplica
+from objstore.admin.logout import log_out
+from objstore.config.cluster import load_cluster
+from objstore.proxy.console_sessions import ConsoleSessions
+from objstore.proxy.register import RegisterUnavailable
 from tests.cluster.test_configuration import first_decision
 from tests.cluster.test_console_forwarding import send
 from tests.support.console_login import login_headers
-from tests.support.machines import Machines
+from tests.support.peer_nodes import three_peers, wait_until_settled
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 USER = "admin:admin"
@@ -21,19 +26,29 @@ def log_in(machine):
     return urlsplit(found["x-storage-url"]).path, {"X-Auth-Token": found["x-auth-token"]}
 
 
-def test_a_logout_reaches_every_node_including_one_that_was_stopped(tmp_path):
-    with Machines(tmp_path) as machines:
-        first = machines.add(has_console=True)
-        second, stopped = machines.add(), machines.add()
-        machines.wait_for_rings()
-        (path, ended), (_, other) = log_in(first), log_in(first)
+def refuse(*_):
+    raise RegisterUnavailable("status 507")
 
-        def status(machine, token):
-            return first_decision(lambda: machine.raw_request("HEAD", path, headers=token)[0])
 
-        assert all(status(each, ended) < 300 for each in (first, second, stopped))
+def test_a_logout_reaches_every_node_without_the_register_and_one_that_was_stopped(tmp_path, monkeypatch):
+    with three_peers(tmp_path, has_console=True) as machines:
+        first, second, stopped = machines
+        wait_until_settled(machines)
+        (path, unstored), (_, ended), (_, other) = (log_in(first) for _ in range(3))
+
+        def is_valid(machine, token):
+            return first_decision(lambda: machine.raw_request("HEAD", path, headers=token)[0]) != 401
+
+        assert all(is_valid(each, unstored) for each in machines)
+        session = ConsoleSessions(load_cluster(first.directory.etc)).session_of(unstored["X-Auth-Token"])
+        monkeypatch.setattr(ConfigReplica, "synchronize", refuse)
+        assert log_out(first.directory, session) == []
+        monkeypatch.undo()
+        assert not any(is_valid(each, unstored) for each in machines)
+
         stopped.stop()
-        assert first_decision(lambda: send(first.console_url, "DELETE", "/api/v1/session", ended)[0]) == 200
-        assert [status(each, ended) for each in (first, second)] == [401, 401]
+        status, _, body = send(second.console_url, "DELETE", "/api/v1/session", ended)
+        assert (status, json.loads(body)) == (200, {"missed_nodes": []})
+        assert not is_valid(first, ended) and not is_valid(second, ended)
         stopped.start_unready()
-        assert status(stopped, ended) == 401 and status(stopped, other) < 300
+        assert [is_valid(stopped, token) for token in (ended, unstored, other)] == [False, False, True]
