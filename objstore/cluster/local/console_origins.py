@@ -35,10 +35,11 @@ READ_BY_PAGES = (
     "content-disposition",
     "content-encoding",
     "x-robots-tag",
+    "x-amz-transition-default-minimum-object-size",
 )
 """Response headers that the pages need to read. They give a container's size including its versions, its ACLs, the
-policy for the segments of large objects, whether segments may be deleted, and the headers that a POST to an object must
-preserve."""
+policy for the segments of large objects, whether segments may be deleted, and the headers that a POST to an object or
+a PUT of lifecycle rules must preserve."""
 _EVERYWHERE = ("", "0.0.0.0", "::")
 _PLAIN_HOST = re.compile(r"[a-z0-9_.:-]+")
 _LOOPBACK = ("127.0.0.1", "::1")

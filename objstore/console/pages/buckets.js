@@ -5,7 +5,7 @@ import { aws, isS3Name, objstore, quoted } from "./commands.js";
 import { commandNote, confirmRemoval, openForm, unlessEntered } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
 import { addressOf } from "./objects.js";
-import { removeBucket } from "./removal.js";
+import { Removal, removeBucket } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
 import { RowList } from "./row_list.js";
 import { checkField } from "./settings/fields.js";
@@ -100,9 +100,14 @@ export function bucketsView(account) {
             holdsSomething: first !== undefined,
             fields: mayBeLocked ? [lockNote, bypass.node] : [],
             command: objstore(account, "bucket", "remove", row.name, "--force"),
-            async run(say) {
-                say("Checking that everything can be deleted …");
-                await removeBucket(account, row.name, bypass.isOn(), (count) => say(`${countText(count, "item")} deleted …`));
+            isStoppable: true,
+            async run(say, signal) {
+                try {
+                    await removeBucket(account, row.name, bypass.isOn(), new Removal(say, signal, "item"));
+                } catch (error) {
+                    void list.load({ isSame: true }); // The bucket may have lost objects.
+                    throw error;
+                }
                 list.drop(row);
             },
         });

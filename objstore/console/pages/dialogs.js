@@ -36,42 +36,56 @@ export function openDialog(title, ...content) {
  * @param {Node[]} options.content
  * @param {string} options.action the label of the submit button
  * @param {boolean} [options.isDangerous]
- * @param {(say: (text: string) => void) => Promise<void>} options.run the action; it can report its progress through say()
+ * @param {boolean} [options.isStoppable] whether run() stops at the signal, which closing the dialog aborts. Any other
+ *     action cannot be cancelled once it has begun.
+ * @param {(say: (text: string) => void, signal: AbortSignal) => Promise<void>} options.run the action; it can report its
+ *     progress through say()
  * @param {() => string} [options.whyDisabled] returns the reason that is shown beside the disabled submit button, or ""
  *     if the form can be submitted; called on each input
  */
-export function openForm({ title, content, action, isDangerous = false, run, whyDisabled = () => "" }) {
+export function openForm({ title, content, action, isDangerous = false, isStoppable = false, run, whyDisabled = () => "" }) {
     const message = element("p", { role: "status" });
     const reason = element("p", { class: "faint", "aria-live": "polite" });
-    const submit = element("button", { type: "submit", class: isDangerous ? "danger" : "main" }, action);
+    const submit = element("button", { type: "submit", class: isDangerous ? "danger" : "main", click: () => {} }, action); // The listener filters double clicks.
     const cancel = element("button", { type: "button", click: () => dialog.close() }, "Cancel");
     const form = element("form", { submit: done, input: check, change: check }, ...content, message);
     form.append(element("footer", {}, reason, cancel, submit));
     const dialog = openDialog(title, form);
+    const control = new AbortController();
+    let isRunning = false;
+    dialog.addEventListener("close", () => control.abort());
+    dialog.addEventListener("cancel", (event) => cancel.disabled && event.preventDefault());
 
     function check() {
         const text = whyDisabled();
         if (text !== reason.textContent) {
             reason.textContent = text;
         }
-        submit.disabled = text !== "";
+        submit.disabled = isRunning || text !== "";
+        cancel.disabled = isRunning && !isStoppable;
+        dialog.querySelector("header button")?.toggleAttribute("disabled", cancel.disabled);
     }
 
     /** @param {SubmitEvent} event */
     async function done(event) {
         event.preventDefault();
-        submit.disabled = true;
-        message.className = "";
+        isRunning = true;
+        check();
+        message.className = message.textContent = "";
         try {
-            await run((text) => {
-                message.textContent = text;
-            });
+            await run((text) => void (message.textContent = text), control.signal);
             dialog.close();
         } catch (error) {
+            const [progress, isStopped] = [message.textContent ?? "", error === control.signal.reason];
             message.className = "wrong";
             message.textContent = error instanceof Error ? error.message : String(error);
             message.scrollIntoView({ block: "nearest" });
+            isRunning = false;
             check();
+            // The user has closed the dialog or left the page, and must still learn the outcome.
+            if (control.signal.aborted) {
+                openDialog(isStopped ? "Stopped" : "The action failed", isStopped ? element("p", {}, progress.replace(/ …$/, ".") || "Nothing was changed.") : message);
+            }
         }
     }
 
@@ -95,9 +109,10 @@ export function openForm({ title, content, action, isDangerous = false, run, why
  * @param {Node[]} [options.fields] further content, which precedes the field for the name
  * @param {string | string[]} [options.command] the equivalent command
  * @param {string} [options.prompt] the label of the field for the name
- * @param {(say: (text: string) => void) => Promise<void>} options.run
+ * @param {boolean} [options.isStoppable] as for openForm()
+ * @param {(say: (text: string) => void, signal: AbortSignal) => Promise<void>} options.run
  */
-export function confirmRemoval({ title, name, shown = name, explanation, holdsSomething, fields = [], action = "Delete", command, prompt = "Type or paste its name to confirm", run }) {
+export function confirmRemoval({ title, name, shown = name, explanation, holdsSomething, fields = [], action = "Delete", command, prompt = "Type or paste its name to confirm", isStoppable, run }) {
     const typed = element("input", { autocomplete: "off", spellcheck: "false", dir: "auto" });
     const label = element("label", {}, prompt, typed);
     openForm({
@@ -111,6 +126,7 @@ export function confirmRemoval({ title, name, shown = name, explanation, holdsSo
         ],
         action,
         isDangerous: true,
+        isStoppable,
         whyDisabled: () => (!holdsSomething || typed.value === name ? "" : typed.value ? "The text does not match." : "Confirm in the field above."),
         run,
     });

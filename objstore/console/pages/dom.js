@@ -4,7 +4,7 @@
 
 /**
  * Creates an element. In `properties`, a function is an event listener, true is an attribute without a value, and false
- * and null are omitted.
+ * and null are omitted. A button's click listener is guarded by onceAtATime().
  *
  * @template {keyof HTMLElementTagNameMap} K
  * @param {K} name
@@ -16,13 +16,34 @@ export function element(name, properties = {}, ...children) {
     const made = document.createElement(name);
     for (const [key, value] of Object.entries(properties)) {
         if (typeof value === "function") {
-            made.addEventListener(key, value);
+            made.addEventListener(key, name === "button" && key === "click" ? onceAtATime(value) : value);
         } else if (value !== false && value !== null) {
             made.setAttribute(key, value === true ? "" : String(value));
         }
     }
     made.append(...children.filter((child) => child !== null));
     return made;
+}
+
+/**
+ * Ignores the second click of a double click, and any click while the promise that the listener returned is pending.
+ *
+ * @param {(event: MouseEvent) => unknown} listener
+ * @returns {(event: any) => void}
+ */
+function onceAtATime(listener) {
+    let isBusy = false;
+    return (event) => {
+        if (isBusy || event.detail > 1) {
+            event.preventDefault();
+            return;
+        }
+        const result = listener(event);
+        if (result instanceof Promise) {
+            isBusy = true;
+            void result.finally(() => (isBusy = false));
+        }
+    };
 }
 
 const SVG = "http://www.w3.org/2000/svg";

@@ -10,7 +10,7 @@ import { element, icon, iconButton, nameOf, revealButton, searchField } from "./
 import { downloadArchive, downloadObject } from "./downloads.js";
 import { earlierState } from "./earlier_state.js";
 import { openObject } from "./object_dialog.js";
-import { checkRemoval, removalEffect, removeBelow, removeObjects } from "./removal.js";
+import { Removal, checkRemoval, removalEffect, removeBelow, removeInBatches, removeObjects } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
 import { RowList } from "./row_list.js";
 import { orIfAbsent, s3Request } from "./s3.js";
@@ -205,9 +205,10 @@ export function objectsView(account, uploads, container, folder) {
             explanation: await removalEffect(account, container, "All objects in the folder"),
             holdsSomething: true,
             command: [...aws(account, container, "s3", "rm", "--recursive", `s3://${container}/${row.subdir}`), ...objstore(account, "rm", "-r", `s3://${container}/${row.subdir}`)],
-            async run(say) {
+            isStoppable: true,
+            async run(say, signal) {
                 await checkRemoval(account, container, { prefix: row.subdir });
-                await removeBelow(account, container, row.subdir, (count) => say(`${countText(count, "object")} deleted …`));
+                await removeBelow(account, container, row.subdir, new Removal(say, signal));
                 list.drop(row);
             },
         });
@@ -224,7 +225,8 @@ export function objectsView(account, uploads, container, folder) {
             explanation: await removalEffect(account, container, `These items${folders.length > 0 ? " and all objects in the folders" : ""}`),
             holdsSomething: rows.length > 1 || folders.length > 0,
             prompt: "Type “delete” to confirm",
-            async run(say) {
+            isStoppable: true,
+            async run(say, signal) {
                 for (let at = 0; at < objects.length; at += PAGE_ROWS) {
                     await checkRemoval(account, container, { keys: objects.slice(at, at + PAGE_ROWS).map(keyOf) });
                 }
@@ -232,11 +234,10 @@ export function objectsView(account, uploads, container, folder) {
                     await checkRemoval(account, container, { prefix: subdir });
                 }
                 try {
-                    for (let at = 0; at < objects.length; at += PAGE_ROWS) {
-                        await removeObjects(account, container, objects.slice(at, at + PAGE_ROWS));
-                    }
+                    const removal = new Removal(say, signal);
+                    await removeInBatches(account, container, objects, removal);
                     for (const { subdir } of folders) {
-                        await removeBelow(account, container, subdir, (count) => say(`${countText(count, "object")} deleted from ${subdir} …`));
+                        await removeBelow(account, container, subdir, removal);
                     }
                     selection.clear();
                 } finally {
@@ -304,7 +305,7 @@ export function objectsView(account, uploads, container, folder) {
     const tools = element("div", { class: "bar tools" }, search.node, ...ofWriters, restoreAll, element("div", { class: "past" }, ofVersions, earlier.field, ofEarlier));
     const selectedCount = element("p", { role: "status" });
     const removeAll = element("button", { type: "button", "aria-label": "Delete the selection", click: removeSelected }, icon("remove"), "Delete");
-    const downloadAll = element("button", { type: "button", class: "main", "aria-label": "Download the selection", click: () => void downloadSelected() }, icon("download"), "Download");
+    const downloadAll = element("button", { type: "button", class: "main", "aria-label": "Download the selection", click: downloadSelected }, icon("download"), "Download");
     const restoreSelected = element("button", { type: "button", class: "main", "aria-label": "Restore the selection", click: deleted.restoreSelected }, "Restore");
     const selected = element(
         "div",

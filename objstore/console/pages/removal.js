@@ -11,8 +11,33 @@ import { countText } from "./text.js";
 const TRIES = 5;
 const PAUSE_MS = 1000;
 const AT_ONCE = 8;
+/** The objects of one bulk request, which is the most that is deleted after the user has cancelled. */
+const BATCH_ROWS = 100;
 const REPORT = { Accept: "application/json" };
 export const BYPASS = { "x-amz-bypass-governance-retention": "true" };
+
+/** A running deletion, which reports its count to a form and stops when the user cancels that. */
+export class Removal {
+    count = 0;
+
+    /**
+     * @param {(text: string) => void} say
+     * @param {AbortSignal} signal
+     * @param {string} [noun] what is counted
+     */
+    constructor(say, signal, noun = "object") {
+        this.say = say;
+        this.signal = signal;
+        this.noun = noun;
+        this.add(0);
+    }
+
+    /** @param {number} count */
+    add(count) {
+        this.count += count;
+        this.say(`${countText(this.count, this.noun)} deleted …`);
+    }
+}
 
 /**
  * Says whether a deletion can be undone. It reads the bucket's settings anew, because they may have changed.
@@ -72,18 +97,33 @@ export async function removeNames(account, names) {
 }
 
 /**
+ * Deletes objects in batches, between which it stops at the signal.
+ *
+ * @param {Account} account
+ * @param {string} container
+ * @param {ObjectRow[]} rows
+ * @param {Removal} removal
+ */
+export async function removeInBatches(account, container, rows, removal) {
+    for (let at = 0; at < rows.length; at += BATCH_ROWS) {
+        removal.signal.throwIfAborted();
+        const batch = rows.slice(at, at + BATCH_ROWS);
+        await removeObjects(account, container, batch);
+        removal.add(batch.length);
+    }
+}
+
+/**
  * Deletes all objects whose names start with a prefix.
  *
  * @param {Account} account
  * @param {string} container
  * @param {string} prefix
- * @param {(count: number) => void} progress called with the number of objects deleted so far
+ * @param {Removal} removal
  */
-export async function removeBelow(account, container, prefix, progress) {
-    let count = 0;
+export async function removeBelow(account, container, prefix, removal) {
     for await (const rows of account.pagesBelow(container, prefix)) {
-        await removeObjects(account, container, rows);
-        progress((count += rows.length));
+        await removeInBatches(account, container, rows, removal);
     }
 }
 
@@ -110,23 +150,24 @@ export async function checkRemoval(account, bucket, wanted, bypasses = false) {
  * @param {Account} account
  * @param {string} bucket
  * @param {boolean} bypasses whether to bypass governance retention
- * @param {(count: number) => void} progress called with the number of objects and versions deleted so far
+ * @param {Removal} removal counts objects and versions
  */
-export async function removeBucket(account, bucket, bypasses, progress) {
+export async function removeBucket(account, bucket, bypasses, removal) {
     await checkRemoval(account, bucket, { bucket: true, versions: true, prefix: "" }, bypasses);
     const { has_versions: hasVersions, has_object_lock: hasLock } = await account.summary(bucket);
-    let count = 0;
     if (!hasVersions) {
-        await removeBelow(account, bucket, "", (done) => progress((count = done)));
+        await removeBelow(account, bucket, "", removal);
     }
     for (let attempt = 1; ; attempt++) {
         await forEachVersion(account, bucket, async (row) => {
+            removal.signal.throwIfAborted();
             const deletion = (row.slo_etag && !hasLock) || !hasVersions ? removeVersion(account, bucket, row) : deleteVersion(account, bucket, row, bypasses);
             await deletion.catch((/** @type {RequestError} */ error) => {
-                throw new RequestError(`The deletion has stopped at ${row.name}, after ${countText(count, "other item")}. ${error.message}`, error.status);
+                throw new RequestError(`The deletion has stopped at ${row.name}, after ${countText(removal.count, "other item")}. ${error.message}`, error.status);
             });
-            progress(++count);
+            removal.add(1);
         });
+        removal.signal.throwIfAborted();
         try {
             await account.ask("DELETE", bucket);
             return;

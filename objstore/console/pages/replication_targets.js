@@ -8,6 +8,7 @@ import { element, icon, nameOf } from "./dom.js";
 import { fetchOk } from "./requests.js";
 import { RowList } from "./row_list.js";
 import { checkField, choiceField, textField } from "./settings/fields.js";
+import { changedFields, mergedSet } from "./stale.js";
 import { sizeText } from "./text.js";
 
 /**
@@ -67,6 +68,26 @@ export function targetsView({ session }) {
         const limit = element("input", { type: "number", min: 0.001, step: "any", placeholder: "no limit", value: storedLimit });
         const plaintext = checkField("Store encrypted objects there without encryption", Boolean(stored?.options.plaintext));
         const values = (/** @type {Record<string, {value: () => string}>} */ fields) => Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, field.value().trim()]));
+        const wanted = () => ({
+            ...values(texts),
+            ...(secret.value && { secret: secret.value }),
+            ...(authorities.value.trim() && { authorities: authorities.value }),
+            accounts: accounts.value().split(/[\s,]+/).filter(Boolean).map((name) => fullName(session, name)),
+            bytes_per_s: Math.round(Number(limit.value) * MIB),
+            options: { plaintext: plaintext.isOn() ? "yes" : "" },
+        });
+        const opened = wanted();
+
+        /** Applies the user's additions and removals to the accounts that the target has now. @param {string} name */
+        async function save(name) {
+            const changes = changedFields(opened, wanted());
+            if (changes.accounts) {
+                const current = (await request("")).find((each) => each.name === name);
+                changes.accounts = mergedSet(opened.accounts, changes.accounts, current?.accounts ?? []);
+            }
+            await change("set", { name, ...changes });
+        }
+
         openForm({
             title: stored ? "Change target" : "New target",
             content: [
@@ -82,16 +103,7 @@ export function targetsView({ session }) {
                 commandText(stored ? `objstore replicate target set ${quoted(stored.name)} --bandwidth SIZE` : "objstore replicate target add NAME URL --allow ACCOUNT"),
             ],
             action: stored ? "Save" : "Add",
-            run: () =>
-                change(stored ? "set" : "add", {
-                    ...(stored ? { name: stored.name } : values(fixed)),
-                    ...values(texts),
-                    ...(secret.value && { secret: secret.value }),
-                    ...(authorities.value.trim() && { authorities: authorities.value }),
-                    accounts: accounts.value().split(/[\s,]+/).filter(Boolean).map((name) => fullName(session, name)),
-                    bytes_per_s: Math.round(Number(limit.value) * MIB),
-                    options: { plaintext: plaintext.isOn() ? "yes" : "" },
-                }),
+            run: () => (stored ? save(stored.name) : change("add", { ...values(fixed), ...wanted() })),
         });
     }
 

@@ -76,6 +76,7 @@ export function openRestore(account, container, folder, { title, subject, note, 
         title,
         content: [subject, shown, element("p", { class: "faint" }, note), commandText(command)],
         action: "Restore",
+        isStoppable: true,
         whyDisabled: () => (!isPlanned ? "There is no plan yet." : steps.length > 0 ? "" : "The plan is empty."),
         async run(say) {
             began ||= undo ? (await nextRows(account, container, { at: "now", prefix: folder, limit: "0" }, "")).at : "";
@@ -84,8 +85,10 @@ export function openRestore(account, container, folder, { title, subject, note, 
             restored?.();
             const changed = `Left out, because a client has changed them since the plan was made: ${leftOut.slice(0, STEPS_SHOWN).join(", ")} (${countText(leftOut.length, "object")}).`;
             const notes = [...(leftOut.length > 0 ? [element("p", { class: "wrong" }, changed)] : []), ...(undo?.(began) ?? [])];
-            if (notes.length > 0) {
-                openDialog(steps.length > 0 ? "The restore was stopped" : "Restored", ...notes);
+            if (steps.length > 0) {
+                openDialog("The restore was stopped", element("p", {}, `Not made: ${countText(steps.length, "change")}.`), ...notes);
+            } else if (notes.length > 0) {
+                openDialog("Restored", ...notes);
             }
         },
     });

@@ -24,7 +24,7 @@ export class S3Error extends RequestError {
  * @param {string} bucket
  * @param {string} subresource such as "policy"
  * @param {{key?: string, versionId?: string, arn?: string, name?: string, every?: string, body?: string, headers?: Record<string, string>}} [more] key selects an object
- * @returns {Promise<{text: string, xml: Document | null}>}
+ * @returns {Promise<{text: string, xml: Document | null, header: (name: string) => string | null}>}
  */
 export async function s3Request(account, method, bucket, subresource, { body, headers = {}, ...target } = {}) {
     const query = new URLSearchParams({ s3: subresource, method, ...target });
@@ -55,7 +55,7 @@ export async function xmlRequest(account, method, url, body, headers = {}) {
     const { status, responseText: text } = request;
     const xml = text.startsWith("<") ? request.responseXML : null; // Parsing an empty body would log an error.
     if (status >= 200 && status < 300) {
-        return { text, xml };
+        return { text, xml, header: (/** @type {string} */ name) => request.getResponseHeader(name) };
     }
     if (status === 401 || status === 403) {
         await account.checkSession(); // S3 reports an ended session as AccessDenied.

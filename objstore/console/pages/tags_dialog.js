@@ -3,6 +3,7 @@
 import { aws, objstore } from "./commands.js";
 import { commandNote, openForm, unlessChanged } from "./dialogs.js";
 import { element, iconButton, nameOf } from "./dom.js";
+import { mergedMap } from "./stale.js";
 
 const OF_OBJECT_MAX = 10;
 const OF_CONTAINER_MAX = 50;
@@ -83,7 +84,9 @@ export async function openTags(account, container, name = "", changed = () => {}
             if (new Set(wanted.map(([key]) => key)).size < wanted.length) {
                 throw new Error("Two tags have the same key.");
             }
-            await account.replaceTags(container, name, Object.fromEntries(wanted));
+            const current = await account.tags(container, name);
+            const merged = mergedMap(new Map(Object.entries(before)), new Map(wanted), new Map(Object.entries(current)));
+            await account.replaceTags(container, name, Object.fromEntries(merged));
             changed();
         },
     });

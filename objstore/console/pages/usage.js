@@ -2,8 +2,9 @@
 
 import { commandBucketName, fullBucketName, shownName } from "./account_names.js";
 import { administrationView } from "./administration.js";
-import { commandNote, openForm, unlessEntered } from "./dialogs.js";
+import { commandNote, openForm, unlessChanged, unlessEntered } from "./dialogs.js";
 import { announce, element, icon, nameOf, searchField } from "./dom.js";
+import { changedFields } from "./stale.js";
 import { countText, numberText, sizeText } from "./text.js";
 
 /**
@@ -76,8 +77,11 @@ export function usageView(administration) {
         const requests = element("input", { type: "number", min: 0, placeholder: "no limit", value: limit?.requests || "" });
         const bandwidth = element("input", { type: "number", min: 0, step: "any", placeholder: "no limit", value: limit?.bandwidth ? limit.bandwidth / MIB : "" });
         const rates = () => ({ requests: Number(requests.value), bandwidth: Math.round(Number(bandwidth.value) * MIB) });
+        const opened = rates();
+        const changes = () => changedFields(opened, rates());
+        const words = () => Object.entries(changes()).flatMap(([rate, value]) => [`--${rate}`, String(value)]);
         const subject = () => (kind.value === "bucket" ? fullBucketName(administration.session, name.value.trim()) : name.value.trim());
-        const command = commandNote(() => administration.command("limit set", `--${kind.value}`, (kind.value === "bucket" ? commandBucketName(administration.session, name.value) : name.value) || "NAME", "--requests", String(rates().requests), "--bandwidth", String(rates().bandwidth)));
+        const command = commandNote(() => administration.command("limit set", `--${kind.value}`, (kind.value === "bucket" ? commandBucketName(administration.session, name.value) : name.value) || "NAME", ...words()));
         const hint = "Name a user as account:user. Each node applies the limit separately. Empty rates remove the limit.";
         openForm({
             title: limit ? "Change limit" : "New limit",
@@ -90,10 +94,10 @@ export function usageView(administration) {
                 command.node,
             ],
             action: "Apply",
-            whyDisabled: () => (command.update(), unlessEntered(name.value, "a name")),
+            whyDisabled: () => (command.update(), unlessEntered(name.value, "a name") || unlessChanged(words().length > 0)),
             run: async () => {
                 /** @type {{nodes: {name: string, text: string}[], warnings: string[]}} */
-                const { nodes, warnings } = await administration.ask("POST", "limits", { kind: kind.value, name: subject(), ...rates() });
+                const { nodes, warnings } = await administration.ask("POST", "limits", { kind: kind.value, name: subject(), ...changes() });
                 announce("The limit is stored.");
                 await refresh();
                 content.prepend(...nodes.filter(({ text }) => text).map((node) => element("p", { class: "wrong" }, `${node.name}: ${node.text}`)));

@@ -8,6 +8,7 @@ import { orIfForbidden } from "./requests.js";
 import { orIfAbsent, s3Request, tag } from "./s3.js";
 import { checkField, choiceField, textIn } from "./settings/fields.js";
 import { COMPLIANCE, GOVERNANCE, MODES, complianceConfirmation } from "./settings/object_lock.js";
+import { checkUnchanged } from "./stale.js";
 import { dateText } from "./text.js";
 
 /** @typedef {import("./account.js").Account} Account */
@@ -57,7 +58,7 @@ export function lockFacts({ mode, until, isRetained, isHeld }) {
  * @param {() => void} changed
  */
 export async function openLock(account, bucket, version, changed) {
-    const lock = await lockOf(account, bucket, version);
+    let lock = await lockOf(account, bucket, version);
     const [modeBefore, untilBefore] = lock.isRetained ? [lock.mode, localValue(lock.until)] : ["", ""];
     const mode = choiceField("Retention", MODES, modeBefore);
     mode.input.disabled = modeBefore === COMPLIANCE;
@@ -93,8 +94,12 @@ export async function openLock(account, bucket, version, changed) {
             const target = { key: version.name, versionId: version.version_id };
             const date = end();
             if (changesRetention()) {
+                // The user's consent to a bypass applies only to the retention that the form shows.
+                const current = await lockOf(account, bucket, version);
+                checkUnchanged([lock.mode, lock.until], [current.mode, current.until]);
                 const body = tag("Retention", date ? tag("Mode", mode.value()) + tag("RetainUntilDate", date.toISOString()) : "");
                 await s3Request(account, "PUT", bucket, "retention", { ...target, body, headers: bypass.isOn() ? BYPASS : {} });
+                lock = { ...(await lockOf(account, bucket, version)), isHeld: lock.isHeld }; // For another attempt, if the hold fails.
                 changed();
             }
             if (changesHold()) {

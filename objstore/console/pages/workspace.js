@@ -165,7 +165,9 @@ function viewOf(hash, account, uploads) {
     const [kind, ...names] = namesOf(hash);
     const owner = kind === "of" ? account.other(fullName(account.session, names.shift() ?? "")) : account;
     const [container, ...folders] = names;
-    return ["in", "of"].includes(kind) && container ? objectsView(owner, uploads, container, folders.join("/")) : bucketsView(account);
+    // An address that was typed may lack the final slash, without which the folder would become a part of new names.
+    const folder = folders.length === 0 || folders.at(-1) === "" ? folders.join("/") : `${folders.join("/")}/`;
+    return ["in", "of"].includes(kind) && container ? objectsView(owner, uploads, container, folder) : bucketsView(account);
 }
 
 /** @param {string} hash */

@@ -4,8 +4,10 @@
 import { openAccessOf } from "../access_dialog.js";
 import { Account, renewSession } from "../account.js";
 import { resellerPrefix } from "../account_names.js";
-import { commandNote, confirmRemoval, openDialog, openForm, openSecrets } from "../dialogs.js";
+import { commandNote, confirmRemoval, openDialog, openForm, openSecrets, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
+import { RequestError } from "../requests.js";
+import { mergedSet } from "../stale.js";
 import { countText, dateText } from "../text.js";
 import { grantFields, grantGroups, grantsIn, grantsProblem, isGrant } from "./bucket_rights.js";
 
@@ -32,6 +34,23 @@ export async function clusterUsers(administration) {
     const keysOf = Map.groupBy(keys, (/** @type {AccessKey} */ key) => key.user);
     return users.map((/** @type {UserRow} */ row) => ({ ...row, keys: keysOf.get(row.user) ?? [] }));
 }
+
+/**
+ * Returns a user as the cluster has it now. Throws RequestError.
+ *
+ * @param {Administration} administration
+ * @param {string} name
+ */
+async function currentUser(administration, name) {
+    const found = (await clusterUsers(administration)).find(({ user }) => user === name);
+    if (!found) {
+        throw new RequestError(`The user ${name} no longer exists.`, 404);
+    }
+    return found;
+}
+
+/** Spells the rights in buckets as the form does, with one group for each bucket. @param {string[]} groups */
+const normalized = (groups) => [...groups.filter((group) => !isGrant(group)), ...grantGroups(grantsIn(groups))];
 
 /**
  * Returns the account of a user, accessed as the administrator.
@@ -110,10 +129,11 @@ function rightsFields(initial, owner) {
  * Opens the dialog for one user's permissions, key and access keys.
  *
  * @param {Administration} administration
- * @param {UserRow} row
+ * @param {string} user
  * @param {() => void} changed
  */
-export function openUser(administration, { user, groups, keys }, changed) {
+export async function openUser(administration, user, changed) {
+    const { groups, keys } = await currentUser(administration, user);
     const path = `users/${encodeURIComponent(user)}`;
     const items = element("ul", { class: "versions" }, ...keys.map(keyItem));
     const button = (/** @type {string} */ text, /** @type {() => void} */ click) => element("button", { type: "button", click }, text);
@@ -150,17 +170,19 @@ export function openUser(administration, { user, groups, keys }, changed) {
         openAccessOf(new Account(administration.session, () => {}), user);
     }
 
-    function changeRights() {
+    async function changeRights() {
+        const opened = normalized((await currentUser(administration, user)).groups);
         dialog.close();
-        const rights = rightsFields(groups, () => accountOf(administration, user));
+        const rights = rightsFields(opened, () => accountOf(administration, user));
         const command = commandNote(() => administration.command("user groups", user, ...groupWords(rights.groups())));
         openForm({
             title: `Change permissions of ${user}`,
             content: [...rights.nodes, command.node],
             action: "Change",
-            whyDisabled: () => (command.update(), rights.problem()),
+            whyDisabled: () => (command.update(), rights.problem() || unlessChanged(String(rights.groups().sort()) !== String([...opened].sort()))),
             async run() {
-                showMissedNodes(await administration.ask("PUT", path, { groups: rights.groups() }));
+                const current = normalized((await currentUser(administration, user)).groups);
+                showMissedNodes(await administration.ask("PUT", path, { groups: mergedSet(opened, rights.groups(), current) }));
                 changed();
             },
         });

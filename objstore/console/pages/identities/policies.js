@@ -2,6 +2,7 @@
 
 import { commandNote, confirmRemoval, openDialog, openForm, unlessChanged, unlessEntered } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
+import { checkUnchanged } from "../stale.js";
 import { withRepair } from "./iam.js";
 
 /** @typedef {import("./iam.js").Iam} Iam */
@@ -34,12 +35,13 @@ export function nameField() {
  * @param {string} options.title
  * @param {string} [options.name] without one, the form asks for the name of a new entry
  * @param {string} options.text
+ * @param {() => Promise<string>} [options.read] returns the stored text of an existing entry, which must still be `text`
  * @param {string} [options.label]
  * @param {string} [options.note]
  * @param {(name: string) => string} options.command
  * @param {(name: string, text: string) => Promise<void>} options.save
  */
-export function openEditor({ title, name, text, label = "Policy", note = "", command, save }) {
+export function openEditor({ title, name, text, read, label = "Policy", note = "", command, save }) {
     const field = nameField();
     const editor = textArea(text);
     const wanted = () => name ?? field.value.trim();
@@ -54,6 +56,7 @@ export function openEditor({ title, name, text, label = "Policy", note = "", com
             if (/:::BUCKET["/]/.test(editor.value)) {
                 throw new Error("Replace BUCKET with the name of a bucket.");
             }
+            checkUnchanged(text, read ? await read() : text);
             // trim() also removes the byte order mark of a pasted file.
             await save(wanted(), editor.value.trim());
         },
@@ -91,8 +94,12 @@ export function openNewPolicy(iam, changed) {
  * @param {() => void} changed
  */
 export async function openPolicy(iam, PolicyArn, changed) {
-    const { PolicyName: name, DefaultVersionId: VersionId } = await iam.call("GetPolicy", { PolicyArn }, "Policy");
-    const text = decoded((await iam.call("GetPolicyVersion", { PolicyArn, VersionId }, "PolicyVersion")).Document);
+    async function read() {
+        const { DefaultVersionId: VersionId } = await iam.call("GetPolicy", { PolicyArn }, "Policy");
+        return decoded((await iam.call("GetPolicyVersion", { PolicyArn, VersionId }, "PolicyVersion")).Document);
+    }
+
+    const [name, text] = [PolicyArn.slice(PolicyArn.lastIndexOf("/") + 1), await read()];
     if (isBuiltIn(PolicyArn)) {
         const shown = textArea(text);
         shown.readOnly = true;
@@ -111,6 +118,7 @@ export async function openPolicy(iam, PolicyArn, changed) {
         title: "Policy",
         name,
         text,
+        read,
         note: `Saving creates a new version. If the policy has ${VERSIONS_MAX} versions, the oldest is deleted.`,
         command: () => iam.command("create-policy-version", "--policy-arn", PolicyArn, "--policy-document", "file://policy.json", "--set-as-default"),
         async save(_, PolicyDocument) {

@@ -98,11 +98,13 @@ function memberships(iam, kind, name, changed) {
 function trust(iam, RoleName, changed) {
     async function items() {
         const role = await iam.call("GetRole", { RoleName }, "Role");
+        const read = async () => decoded((await iam.call("GetRole", { RoleName }, "Role")).AssumeRolePolicyDocument);
         const edit = async () =>
             openEditor({
                 title: "Trust policy",
                 name: RoleName,
-                text: decoded(role.AssumeRolePolicyDocument),
+                text: await read(),
+                read,
                 note: "Saving ends the role's console sessions from single sign-on.",
                 command: () => iam.command("update-assume-role-policy", "--role-name", RoleName, "--policy-document", "file://trust.json"),
                 save: (_, PolicyDocument) => iam.call("UpdateAssumeRolePolicy", { RoleName, PolicyDocument }).then(changed),
@@ -157,10 +159,12 @@ function inlinePolicies(iam, kind, name, changed) {
 
     /** @param {string} [existing] */
     async function edit(existing) {
+        const read = async () => (existing ? decoded((await iam.call(`Get${kind}Policy`, { ...own, PolicyName: existing })).PolicyDocument) : EXAMPLE);
         openEditor({
             title: existing ? "Inline policy" : "New inline policy",
             name: existing,
-            text: existing ? decoded((await iam.call(`Get${kind}Policy`, { ...own, PolicyName: existing })).PolicyDocument) : EXAMPLE,
+            text: await read(),
+            read,
             command: (policy) => iam.command(`put-${lower}-policy`, `--${lower}-name`, name, "--policy-name", policy, "--policy-document", "file://policy.json"),
             async save(PolicyName, PolicyDocument) {
                 if (!existing && (await names()).some((each) => each.toLowerCase() === PolicyName.toLowerCase())) {

@@ -95,7 +95,7 @@ export function userList(iam, administration) {
             name: row.user,
             keys: row.keys.map(({ id }) => id),
             rights: shortRights(row.groups),
-            open: () => openUser(administration, row, again),
+            open: () => openUser(administration, row.user, again),
             remove: () => removeUser(administration, row.user, again),
         }));
         return [...configured, ...results.flatMap((each) => (each.status === "fulfilled" ? each.value : []))];

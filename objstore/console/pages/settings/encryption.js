@@ -4,6 +4,7 @@ import { objstore } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
+import { checkUnchanged } from "../stale.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
 /** @typedef {{mode: string, key: string}} Encryption mode is "" or S3's name of the algorithm */
@@ -54,8 +55,7 @@ export async function state(account, bucket) {
 
 /** @type {Feature["edit"]} */
 export async function edit(account, bucket, changed) {
-    const stored = await storedConfiguration(account, bucket);
-    const before = encryptionIn(stored);
+    const before = encryptionIn(await storedConfiguration(account, bucket));
     const mode = element("select", {}, ...Object.entries(MODES).map(([value, text]) => element("option", { value, selected: value === before.mode }, text)));
     const keyField = element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", placeholder: "alias/aws/s3", value: before.key });
     const keyLabel = element("label", {}, "Key name", keyField);
@@ -74,6 +74,8 @@ export async function edit(account, bucket, changed) {
             return unlessChanged(isChanged());
         },
         async run() {
+            const stored = await storedConfiguration(account, bucket);
+            checkUnchanged(before, encryptionIn(stored));
             // The form does not show the rest of the rule, such as a block on SSE-C, which must be kept.
             const others = [...(stored?.querySelector("Rule")?.children ?? [])].filter((each) => each.localName !== DEFAULT);
             const applied = mode.value && tag(DEFAULT, tag("SSEAlgorithm", mode.value) + (key() && tag("KMSMasterKeyID", escaped(key()))));

@@ -47,7 +47,8 @@ export async function edit(account, bucket, saved) {
             if (!rules.forms().every((rule) => rule.hasEvent())) {
                 throw new Error("Each rule needs at least one type of event.");
             }
-            await s3Request(account, "PUT", bucket, "notification", { body: tag("NotificationConfiguration", rules.xml()) });
+            const merged = rules.merged(await childrenOf(account, bucket, "notification"));
+            await s3Request(account, "PUT", bucket, "notification", { body: tag("NotificationConfiguration", merged) });
             saved();
         },
     });

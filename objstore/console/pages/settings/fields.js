@@ -1,6 +1,8 @@
 // Form fields that several editors use, and the list of a form that edits rules.
 
 import { element, nameOf } from "../dom.js";
+import { serialized } from "../s3.js";
+import { staleError } from "../stale.js";
 
 /** @typedef {{node: HTMLElement, xml: () => string}} RuleForm */
 
@@ -65,6 +67,8 @@ export const ruleBox = (name, ...content) => element("fieldset", { class: "rule"
 export function ruleList(stored, formOf, addLabel = "Add a rule") {
     /** @type {Set<Form>} */
     const rules = new Set();
+    /** The stored rules, each with its form and what that gave before any edit. @type {{text: string, rule: Form, unedited: string}[]} */
+    const opened = [];
     const node = element("div", { class: "fields" });
     const changed = () => node.dispatchEvent(new Event("input", { bubbles: true }));
     const addButton = element("button", { type: "button", click: () => add(null) }, addLabel);
@@ -75,12 +79,36 @@ export function ruleList(stored, formOf, addLabel = "Add a rule") {
         const remove = () => (rules.delete(rule), rule.node.remove(), addButton.focus(), changed());
         rule.node.append(element("button", { type: "button", click: remove }, "Remove the rule"));
         rules.add(rule);
+        if (each) {
+            opened.push({ text: serialized(each), rule, unedited: rule.xml() });
+        }
         addButton.before(rule.node);
         changed();
         /** @type {HTMLElement | null} */ (rule.node.querySelector("input, select"))?.focus();
     }
 
+    /**
+     * Returns the current rules with the user's additions, edits and removals. Throws if a rule that the user has edited
+     * or removed is no longer stored as the form showed it.
+     *
+     * @param {Element[]} current
+     */
+    function merged(current) {
+        const texts = current.map(serialized);
+        const result = [...texts];
+        for (const { text, rule, unedited } of opened) {
+            const [at, wanted] = [texts.indexOf(text), rules.has(rule) ? rule.xml() : ""];
+            if (at >= 0) {
+                [texts[at], result[at]] = ["", wanted === unedited ? text : wanted];
+            } else if (wanted !== unedited) {
+                throw staleError();
+            }
+        }
+        const added = [...rules].filter((rule) => !opened.some((each) => each.rule === rule));
+        return [...result, ...added.map((rule) => rule.xml())].join("");
+    }
+
     node.append(addButton);
     stored.forEach(add);
-    return { node, addButton, forms: () => [...rules], xml: () => [...rules].map((rule) => rule.xml()).join("") };
+    return { node, addButton, merged, forms: () => [...rules], xml: () => [...rules].map((rule) => rule.xml()).join("") };
 }

@@ -4,6 +4,10 @@ import { textOf } from "../account.js";
 import { quoted } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
+import { mergedSet } from "../stale.js";
+
+/** Splits the text of an ACL. @param {string} text */
+export const entriesOf = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 /**
  * Returns a function that gives the value of a container's header, or "". Throws RequestError.
@@ -26,9 +30,10 @@ export async function storedHeaders(account, bucket) {
  * @param {HTMLElement[]} options.fields
  * @param {() => Record<string, string>} options.wanted returns the values of the fields by header name
  * @param {() => string[]} [options.commands] returns equivalent commands, which are shown before that of `swift`
+ * @param {string[]} [options.lists] the headers whose values are lists, of which the user changes single entries
  * @param {(response: Response) => void} options.saved
  */
-export function openHeaderForm(account, bucket, { title, fields, wanted, commands = () => [], saved }) {
+export function openHeaderForm(account, bucket, { title, fields, wanted, commands = () => [], lists = [], saved }) {
     const before = wanted();
     const changes = () => Object.entries(wanted()).filter(([name, value]) => value !== before[name]);
     const command = commandNote(async () => {
@@ -40,6 +45,10 @@ export function openHeaderForm(account, bucket, { title, fields, wanted, command
         content: [element("p", {}, nameOf(bucket, "whole")), ...fields, command.node],
         action: "Save",
         whyDisabled: () => (command.update(), unlessChanged(changes().length > 0)),
-        run: async () => saved(await account.change(bucket, Object.fromEntries(changes()))),
+        async run() {
+            const current = await storedHeaders(account, bucket);
+            const merged = changes().map(([name, value]) => [name, lists.includes(name) ? mergedSet(entriesOf(before[name]), entriesOf(value), entriesOf(current(name))).join(",") : value]);
+            saved(await account.change(bucket, Object.fromEntries(merged)));
+        },
     });
 }

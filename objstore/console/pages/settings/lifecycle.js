@@ -20,6 +20,7 @@ const TRANSITIONS = [
     ["Move objects after (days)", "Transition", "Days", "Storage class for objects"],
     ["Move noncurrent versions after (days)", "NoncurrentVersionTransition", "NoncurrentDays", "Storage class for noncurrent versions"],
 ];
+const MINIMUM_SIZE = "x-amz-transition-default-minimum-object-size";
 const EDITABLE = [
     ...["ID", "Status", "Prefix", "Filter", "Filter/Prefix"],
     ...[...ACTIONS, ...TRANSITIONS].map(([, action, days]) => `${action}/${days}`),
@@ -30,7 +31,7 @@ const EDITABLE = [
 
 /** @type {Feature["state"]} */
 export async function state(account, bucket) {
-    const rules = await storedRules(account, bucket);
+    const { rules } = await storedRules(account, bucket);
     const disabled = rules.filter((rule) => rule.querySelector("Status")?.textContent === "Disabled").length;
     return rules.length === 0 ? "No rules" : countText(rules.length, "rule") + (disabled ? `, ${disabled} disabled` : "");
 }
@@ -38,7 +39,7 @@ export async function state(account, bucket) {
 /** @type {Feature["edit"]} */
 export async function edit(account, bucket, saved) {
     const isEditable = (/** @type {Element} */ stored) => leaves(stored).every((path, index, all) => EDITABLE.includes(path) && all.indexOf(path) === index);
-    const rules = ruleList(await storedRules(account, bucket), (stored) => (stored && !isEditable(stored) ? keptRule(stored) : editableRule(stored)));
+    const rules = ruleList((await storedRules(account, bucket)).rules, (stored) => (stored && !isEditable(stored) ? keptRule(stored) : editableRule(stored)));
     const before = rules.xml();
     const command = commandNote(async () => aws(account, bucket, "s3api", "put-bucket-lifecycle-configuration", "--bucket", bucket, "--lifecycle-configuration", "file://lifecycle.json"));
     const note = element("p", { class: "faint" }, "Rules also apply to existing objects. Without versioning, an expired object is permanently deleted.");
@@ -51,8 +52,9 @@ export async function edit(account, bucket, saved) {
             if (!rules.forms().every((rule) => rule.hasAction())) {
                 throw new Error("Each rule needs at least one number of days.");
             }
-            const body = `<LifecycleConfiguration>${rules.xml()}</LifecycleConfiguration>`;
-            await (rules.forms().length > 0 ? s3Request(account, "PUT", bucket, "lifecycle", { body }) : s3Request(account, "DELETE", bucket, "lifecycle"));
+            const { rules: current, headers } = await storedRules(account, bucket);
+            const merged = rules.merged(current);
+            await (merged ? s3Request(account, "PUT", bucket, "lifecycle", { body: tag("LifecycleConfiguration", merged), headers }) : s3Request(account, "DELETE", bucket, "lifecycle"));
             saved();
         },
     });
@@ -60,15 +62,19 @@ export async function edit(account, bucket, saved) {
 }
 
 /**
+ * Returns the rules, and the headers with which a PUT keeps the rest of the configuration.
+ *
  * @param {import("../account.js").Account} account
  * @param {string} bucket
+ * @returns {Promise<{rules: Element[], headers: Record<string, string>}>}
  */
 async function storedRules(account, bucket) {
     const response = await s3Request(account, "GET", bucket, "lifecycle").catch(orIfAbsent("NoSuchLifecycleConfiguration"));
     if (response?.xml === null) {
         throw new Error("The lifecycle rules cannot be read.");
     }
-    return [...(response?.xml.querySelectorAll("Rule") ?? [])];
+    const minimum = response?.header(MINIMUM_SIZE);
+    return { rules: [...(response?.xml.querySelectorAll("Rule") ?? [])], headers: minimum ? { [MINIMUM_SIZE]: minimum } : {} };
 }
 
 /**
@@ -108,9 +114,7 @@ function editableRule(stored) {
         return tag("Rule", id + tag("Filter", tag("Prefix", escaped(prefix.value))) + tag("Status", isEnabled.checked ? "Enabled" : "Disabled") + actions.join("") + moves.map((xml) => xml()).join(""));
     }
 
-    // An input field drops line breaks, so a rule that was not edited is saved as it was stored.
-    const before = edited();
-    return { node, xml: () => (stored && edited() === before ? serialized(stored) : edited()), hasAction: () => days.some(({ value }) => value) || moves.some((xml) => xml()) };
+    return { node, xml: edited, hasAction: () => days.some(({ value }) => value) || moves.some((xml) => xml()) };
 }
 
 /**

@@ -4,6 +4,7 @@ import { objstore } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { orIfAbsent, s3Request, tag } from "../s3.js";
+import { checkUnchanged } from "../stale.js";
 import { countText } from "../text.js";
 import { checkField, choiceField, textIn } from "./fields.js";
 
@@ -26,15 +27,19 @@ export async function state(account, bucket) {
 
 /** @type {Feature["edit"]} */
 export async function edit(account, bucket, changed) {
-    const fields = lockFields(await storedDefault(account, bucket));
+    const opened = await storedDefault(account, bucket);
+    const fields = lockFields(opened);
     const command = commandNote(async () => (fields.isChanged() ? objstore(account, "bucket", "set", bucket, "--lock", fields.option()) : []));
     openForm({
         title: "Object lock",
         content: [element("p", {}, nameOf(bucket, "whole")), fields.node, command.node],
         action: "Save",
         whyDisabled: () => (command.update(), fields.whyDisabled() || unlessChanged(fields.isChanged())),
-        // Versioning may have been enabled even if the lock was refused.
-        run: () => fields.save(account, bucket).finally(changed),
+        async run() {
+            checkUnchanged(opened, await storedDefault(account, bucket));
+            // Versioning may have been enabled even if the lock was refused.
+            await fields.save(account, bucket).finally(changed);
+        },
     });
 }
 

@@ -52,8 +52,10 @@ export async function edit(account, bucket, saved) {
         whyDisabled: () => unlessChanged(rules.xml() !== before),
         async run(say) {
             say("Checking the destinations …");
-            const body = tag("ReplicationConfiguration", tag("Role", escaped(textIn(stored, "Role"))) + rules.xml());
-            await (rules.xml() ? s3Request(account, "PUT", bucket, "replication", { body }) : s3Request(account, "DELETE", bucket, "replication"));
+            const current = await configurationOf(account, bucket);
+            const merged = rules.merged([...(current?.querySelectorAll("Rule") ?? [])]);
+            const body = tag("ReplicationConfiguration", tag("Role", escaped(textIn(current, "Role"))) + merged);
+            await (merged ? s3Request(account, "PUT", bucket, "replication", { body }) : s3Request(account, "DELETE", bucket, "replication"));
             saved();
         },
     });

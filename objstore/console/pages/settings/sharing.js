@@ -3,7 +3,7 @@
 import { openDialog } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { RequestError } from "../requests.js";
-import { openHeaderForm, storedHeaders } from "./header_form.js";
+import { entriesOf, openHeaderForm, storedHeaders } from "./header_form.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
 
@@ -13,9 +13,6 @@ const NAMING_PROBLEMS = new Map([
     ["taken", "Another account has an S3 bucket with this name, so other accounts reach this bucket only through the Swift API."],
     ["unavailable", "Too few servers responded to claim the S3 bucket name. Share the bucket again later."],
 ]);
-
-/** @param {string} text */
-const entriesOf = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 /**
  * Returns the entries of the ACLs. Throws RequestError.
@@ -50,6 +47,7 @@ export async function edit(account, bucket, changed) {
         title: "Sharing",
         fields: [element("label", {}, "Users with read access", read), element("label", {}, "Users with write access", write)],
         wanted: () => ({ "X-Container-Read": [...anonymous, ...entriesOf(read.value)].join(","), "X-Container-Write": entriesOf(write.value).join(",") }),
+        lists: ["X-Container-Read", "X-Container-Write"],
         saved(response) {
             changed();
             const problem = NAMING_PROBLEMS.get(response.headers.get("x-objstore-bucket-name") ?? "");

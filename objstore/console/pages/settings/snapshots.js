@@ -4,6 +4,7 @@ import { objstore } from "../commands.js";
 import { commandNote, openDialog, openForm, unlessEntered } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { s3Request } from "../s3.js";
+import { checkUnchanged } from "../stale.js";
 import { countText, dateText } from "../text.js";
 import { choiceField, textField, textIn } from "./fields.js";
 
@@ -46,7 +47,7 @@ export async function edit(account, bucket, changed) {
     }
 
     const create = element("button", { type: "button", click: () => openCreation(account, bucket, reload) }, "Create a snapshot");
-    const schedule = element("button", { type: "button", click: () => openSchedule(account, bucket, current.schedule, reload) }, "Edit the schedule");
+    const schedule = element("button", { type: "button", click: async () => openSchedule(account, bucket, (await stored(account, bucket)).schedule, reload) }, "Edit the schedule");
     const note = element("p", { class: "faint" }, "A snapshot keeps the current version of every object. The bucket must have versioning.");
     openDialog("Snapshots", element("p", {}, nameOf(bucket, "whole")), note, element("p", {}, create, " ", schedule), list);
     show();
@@ -89,7 +90,11 @@ function openSchedule(account, bucket, before, changed) {
         content: [every.node, limits],
         action: "Save",
         whyDisabled: () => ((limits.hidden = isOff()), isOff() ? "" : unlessEntered(count.value + days.value, "a number of snapshots or of days")),
-        run: () => s3Request(account, isOff() ? "DELETE" : "PUT", bucket, "snapshot-schedule", wanted()).then(changed),
+        async run() {
+            checkUnchanged(before, (await stored(account, bucket)).schedule);
+            await s3Request(account, isOff() ? "DELETE" : "PUT", bucket, "snapshot-schedule", wanted());
+            await changed();
+        },
     });
 }
 

@@ -1,0 +1,54 @@
+// Keeps a form from writing back what it read when it was opened. Each form reads the stored state again before it saves.
+// It then applies only the user's own edits to that state, or refuses if somebody else has changed the same thing.
+
+/** Returns the error for an edit of something that is no longer what the form shows. */
+export const staleError = () => new Error("Somebody else has changed this since the form was opened, so nothing was saved. Open the form again to see the current state.");
+
+/**
+ * Throws unless two readings of a setting are equal.
+ *
+ * @param {unknown} opened
+ * @param {unknown} current
+ */
+export function checkUnchanged(opened, current) {
+    if (JSON.stringify(opened) !== JSON.stringify(current)) {
+        throw staleError();
+    }
+}
+
+/**
+ * Returns the current members of a set with the user's additions and removals.
+ *
+ * @param {string[]} opened
+ * @param {string[]} wanted
+ * @param {string[]} current
+ */
+export function mergedSet(opened, wanted, current) {
+    const kept = current.filter((each) => wanted.includes(each) || !opened.includes(each));
+    return [...new Set([...kept, ...wanted.filter((each) => !opened.includes(each))])];
+}
+
+/**
+ * Returns the current entries of a map with the user's additions, changes and removals.
+ *
+ * @template T
+ * @param {Map<string, T>} opened
+ * @param {Map<string, T>} wanted
+ * @param {Map<string, T>} current
+ */
+export function mergedMap(opened, wanted, current) {
+    const kept = [...current].filter(([key]) => wanted.has(key) || !opened.has(key));
+    return new Map([...kept, ...[...wanted].filter(([key, value]) => opened.get(key) !== value)]);
+}
+
+/**
+ * Returns the fields whose values the user has changed.
+ *
+ * @template {Record<string, unknown>} T
+ * @param {T} opened
+ * @param {T} wanted
+ */
+export function changedFields(opened, wanted) {
+    const changed = Object.entries(wanted).filter(([name, value]) => JSON.stringify(value) !== JSON.stringify(opened[name]));
+    return /** @type {Partial<T>} */ (Object.fromEntries(changed));
+}
