@@ -7,7 +7,7 @@ written since. Machines keep no state between queries.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
@@ -19,6 +19,7 @@ LINES_MAX = 10_000
 PAGE_BYTES_MAX = 8 << 20
 QUERY_BYTES_MAX = 1 << 20
 TEXT_MAX = 1024
+_TERMS_MAX = 64
 POSITION = re.compile(r"([0-9a-f]{1,8}):([0-9a-f]{1,12})(\+?)")
 """A word of a cursor: a file's identity, the offset of its next line, and + if it can have further lines."""
 
@@ -28,13 +29,14 @@ class LogQuery:
     """A query. A condition that is "" admits every line.
 
     text: A part of the line, in any case.
-    level: The least severe level.
+    level: The least severe level. A request that got a status of 5xx counts as an error.
     process: The beginning of the name of a log.
     since, until: Times as in LogLine. Both are inclusive.
     last: The most lines that a search returns.
     cursors: Those of the previous response.
     page_bytes: The size of a machine's lines at which it ends its response.
     omits_routine: Whether to leave out the reports of background passes in which nothing has failed.
+    terms: Further parts of the line. It must contain one text of each term.
     """
 
     text: str = ""
@@ -47,6 +49,7 @@ class LogQuery:
     cursors: Mapping[str, str] = field(default_factory=dict)
     page_bytes: int = PAGE_BYTES_MAX
     omits_routine: bool = False
+    terms: Sequence[Sequence[str]] = ()
 
     @classmethod
     def parse(cls, fields: Fields) -> LogQuery:
@@ -75,6 +78,7 @@ class LogQuery:
             cursors,
             fields.number("page_bytes", 1, PAGE_BYTES_MAX) if "page_bytes" in fields else PAGE_BYTES_MAX,
             "omits_routine" in fields and fields.truth("omits_routine"),
+            _terms(fields.plain().get("terms", [])),
         )
 
     def to_json(self) -> dict[str, Any]:
@@ -147,3 +151,19 @@ class LogPage:
 
 def _texts(values: Mapping[str, str]) -> dict[str, str]:
     return {escaped(name): escaped(text) for name, text in values.items()}
+
+
+def _terms(given: Any) -> tuple[tuple[str, ...], ...]:
+    """Raises BadFields."""
+
+    def is_list(value: object) -> bool:
+        return isinstance(value, list | tuple) and len(value) <= _TERMS_MAX
+
+    def is_term(value: Any) -> bool:
+        return is_list(value) and all(
+            isinstance(each, str) and len(each) <= TEXT_MAX and each.isprintable() for each in value
+        )
+
+    if not is_list(given) or not all(map(is_term, given)):
+        raise BadFields(f"terms: expected at most {_TERMS_MAX} lists, each of at most {_TERMS_MAX} texts")
+    return tuple(map(tuple, given))

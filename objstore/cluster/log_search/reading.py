@@ -27,6 +27,8 @@ SEARCH_S, FOLLOW_S = 4.0, 1.0
 _FOLLOW_BYTES_MAX = 1 << 20
 _LINE_OVERHEAD_BYTES = 150
 """The size of a line's JSON without its message."""
+_FAILED_REQUEST = re.compile(r"(\S+ ){3}[A-Z]+ \S+ HTTP/1\.[01] 5\d\d ")
+"""A line of the access log, whose level is the same for all statuses."""
 _ROUTINE = re.compile(
     rb'(\S+ info \S+ \d+ |\{.*?"message":")pass ended daemon=\S+ \S+ \S+ complete=yes'
     rb"(?!.*(fail|error|quarantin|damag|lost)\w*=[1-9])"
@@ -137,12 +139,10 @@ class _Matcher:
         self._log = log
         self._query = query
         self._levels = LEVELS[LEVELS.index(query.level or "debug") :]
-        # The access log percent-encodes names, and JSON escapes them.
-        spellings = {query.text, quote(query.text, safe="/"), json.dumps(query.text)[1:-1]}
-        self._texts = [each.encode().lower() for each in spellings]
+        self._terms = [_spellings(term) for term in ([query.text], *query.terms)]
         has_marks = "info" not in self._levels and log.process != STANDARD_ERROR
         marks = (form.format(level) for level in self._levels for form in ("z {} ", '"level":"{}"'))
-        self._level_marks = [each.encode() for each in marks] if has_marks else [b""]
+        self._level_marks = [*(each.encode() for each in marks), b" http/1.0 5", b" http/1.1 5"] if has_marks else [b""]
 
     def lines(self, block: bytes, default_time: str) -> list[LogLine]:
         """Returns the matching lines of a block, the oldest first."""
@@ -154,8 +154,17 @@ class _Matcher:
         candidates = (raw for raw in block.split(b"\n") if raw and self._may_match(raw))
         found = (parsed_line(raw, log.node, log.process, default_time) for raw in candidates)
         in_time = (line for line in found if query.since <= line.time <= (query.until or line.time))
-        return sorted((line for line in in_time if line.level in self._levels), key=attrgetter("time"))
+        return sorted((line for line in in_time if self._is_severe(line)), key=attrgetter("time"))
+
+    def _is_severe(self, line: LogLine) -> bool:
+        return line.level in self._levels or ("error" in self._levels and bool(_FAILED_REQUEST.match(line.message)))
 
     def _may_match(self, data: bytes) -> bool:
         lower = data.lower()
-        return any(text in lower for text in self._texts) and any(mark in lower for mark in self._level_marks)
+        return all(any(text in lower for text in term) for term in (*self._terms, self._level_marks))
+
+
+def _spellings(texts: Sequence[str]) -> set[bytes]:
+    """The access log percent-encodes names, and JSON escapes them."""
+    spelled = (each for text in texts for each in (text, quote(text, safe="/"), json.dumps(text)[1:-1]))
+    return {each.encode().lower() for each in spelled}

@@ -19,6 +19,33 @@ const OUTCOMES = /** @type {Record<string, string>} */ ({
     412: "condition not met", 413: "too large", 429: "throttled", 499: "the client disconnected", 501: "not supported", 503: "unavailable", 507: "no space",
 });
 
+/** The wording of the sentences, each with the texts of the lines that it stands for. @type {[string, string[]][]} */
+const WORDING = [
+    ...Object.entries({ ...OUTCOMES, 2: "OK", 3: "redirected", 4: "refused", 5: "failed" }).map(
+        ([status, text]) => /** @type {[string, string[]]} */ ([text, [` HTTP/1.1 ${status}`, ` HTTP/1.0 ${status}`]]),
+    ),
+    ["received sent from with ms", [" HTTP/1."]],
+    ["a browser", ["Mozilla/"]],
+    ["finished a pass in ms", ["complete=yes"]],
+    ["could not complete a pass in ms", ["complete=no"]],
+    ["started on", ["serving role="]],
+    ["background task background tasks started", ["running node="]],
+    ["a process has ended", ["stopped role=", "stopped node="]],
+    ["background tasks", ["stopped node="]],
+    ["made a change", [" did="]],
+    ["bucket", ["container"]],
+];
+
+/**
+ * Returns a term of the log query for each word of a search: the word itself, and the texts that are shown as it.
+ *
+ * @param {string} search
+ */
+export function searchTerms(search) {
+    const words = search.split(/\s+/).map((word) => word.replace(/^\(|[):,.]+$/g, "")).filter(Boolean);
+    return words.map((word) => [word, ...WORDING.filter(([text]) => text.toLowerCase().split(" ").includes(word.toLowerCase())).flatMap(([, lines]) => lines)]);
+}
+
 /**
  * @param {import("./logs.js").LogLine} line
  * @param {Session} session

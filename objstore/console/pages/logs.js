@@ -4,7 +4,7 @@
 
 import { administrationView } from "./administration.js";
 import { element, searchField } from "./dom.js";
-import { readableLine } from "./log_text.js";
+import { readableLine, searchTerms } from "./log_text.js";
 import { dateText } from "./text.js";
 
 /**
@@ -87,7 +87,7 @@ export function logsView(administration) {
                 try {
                     // An idle cluster logs little but its routine passes, which would bury everything else.
                     const omitsRoutine = !(isOriginal.checked || conditions().text || conditions().process);
-                    const page = await administration.ask("POST", "log-queries", { ...conditions(), omits_routine: omitsRoutine, until, last: LINES_MAX, cursors: cursors ?? {} });
+                    const page = await administration.ask("POST", "log-queries", { ...conditions(), ...(!isOriginal.checked && { text: "", terms: searchTerms(conditions().text) }), omits_routine: omitsRoutine, until, last: LINES_MAX, cursors: cursors ?? {} });
                     if (own === generation) {
                         show(page);
                     }

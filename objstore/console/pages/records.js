@@ -79,7 +79,7 @@ export function recordsView(administration) {
 function recordRow(record) {
     const time = element("button", { type: "button", class: "link", click: () => openRecord(record) }, momentText(new Date(record.time)));
     const target = [record.bucket, record.key].filter(Boolean).join("/") || String(record.detail).replace(/^path=\/v1\/[^/]*\//, "");
-    const texts = [`${record.api} ${String(record.action).replace("Container", "Bucket")}`, target, record.user || record.access_key || "anonymous", record.client];
+    const texts = [`${record.api} ${String(record.action).replace("Container", "Bucket")}`, target, `${record.user || record.access_key || "anonymous"}${record.session ? ` (${record.session})` : ""}`, record.client];
     return element(
         "tr",
         {},

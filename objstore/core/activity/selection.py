@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from typing import Any
+from unicodedata import normalize
 
 from objstore.core.activity.json_lines import RecordFields
 from objstore.core.activity.record import APIS
@@ -23,7 +24,7 @@ class RecordFilter:
     user: A user's name, with or without its account, or the ID of an access key.
     status: Statuses separated by commas, in which x stands for any digit, such as 403,5xx.
     api: Values of RequestRecord.api, separated by commas.
-    text: A part of any text field, in any case.
+    text: A part of any text field or of BUCKET/KEY, in any case.
     errors_only: Only the records that have an error.
     """
 
@@ -75,4 +76,6 @@ class RecordFilter:
         return re.fullmatch(self.status.replace("x", ".").replace(",", "|"), status) is not None
 
     def _admits_text(self, record: RecordFields) -> bool:
-        return self.text.lower() in "\n".join(each for each in record.values() if isinstance(each, str)).lower()
+        texts = (f"{record['bucket']}/{record['key']}", *(each for each in record.values() if isinstance(each, str)))
+        # A Mac stores an umlaut as two characters, and a keyboard types it as one.
+        return normalize("NFC", self.text.lower()) in normalize("NFC", "\n".join(texts).lower())

@@ -33,7 +33,8 @@ class NotedItem(NamedTuple):
 class RequestNotes:
     """The notes about one request. A text that is left empty is derived from the request itself.
 
-    api, action, bucket, key, user, access_key, error, rule, detail, counts_as: As in RequestRecord.
+    api, action, bucket, key, user, access_key, error, rule, detail, counts_as, session: As in RequestRecord.
+    account: The account of the bucket, if the request was throttled before its authorization.
     groups: The REMOTE_USER of the first subrequest that had one when it was authorized.
     decisions: The reason, if there is one, of the first grant and of the first refusal of each path, by
         (path, is_allowed).
@@ -41,7 +42,9 @@ class RequestNotes:
     response_headers: Those of a read that returns only a part of an object, or none of it.
     """
 
-    api = action = bucket = key = user = access_key = error = rule = detail = counts_as = groups = ""
+    api = action = bucket = key = user = access_key = error = rule = detail = counts_as = session = account = groups = (
+        ""
+    )
     omitted_count = 0
     items: list[NotedItem] | None = None
     logged: dict[tuple[str, str], str] | None = None

@@ -27,6 +27,7 @@ from cryptography.fernet import Fernet, InvalidToken
 from objstore.authz.access_keys import AccessKey, CredentialSession
 from objstore.authz.policy.document import stored_session_policy
 from objstore.http.wsgi.environ import SESSION, Environ
+from objstore.http.wsgi.request_notes import notes_of
 
 BEARER_PREFIX = "STS_"
 _ID_PREFIX = "TMP"
@@ -96,6 +97,7 @@ def open_session_token(key: AccessKey, token: str) -> AccessKey | None:
     def identify(environ: Environ) -> None:
         key.identify(environ)
         environ[SESSION] = found.session
+        notes_of(environ).session = found.session.name
 
     return replace(key, id=found.id, secret=found.secret, identify=identify, session_key=None, session=found.session)
 

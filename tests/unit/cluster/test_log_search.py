@@ -59,6 +59,17 @@ def logs(tmp_path, monkeypatch):
     return Logs(tmp_path)
 
 
+def test_a_failed_request_is_an_error_and_terms_have_alternatives(logs):
+    requests = [f"- - 31/Jan/2027/12/00/00 GET /v1/a/b%20c HTTP/1.1 {status} - curl" for status in (200, 403, 503)]
+    logs.write("proxy-server.log", *(line(second, text) for second, text in enumerate(requests)))
+    assert logs.search(level="error") == logs.search(level="warning") == requests[2:]
+    assert logs.search(level="critical") == []
+    assert logs.search(terms=[["b c"], ["denied", " HTTP/1.1 403"]]) == [requests[1]]
+    assert LogQuery.parse(Fields(json.loads(json.dumps(logs.query.to_json())), "query")).terms[0] == ("b c",)
+    with pytest.raises(BadFields, match="terms"):
+        LogQuery.parse(Fields({"terms": ["text"]}, "query"))
+
+
 def test_the_newest_lines_of_all_logs_and_rotated_files_are_merged_by_time(logs):
     logs.write("proxy-server.log.2", *map(line, range(0, 20, 2)))
     logs.write("proxy-server.log.1", *map(line, range(20, 40, 2)))

@@ -11,13 +11,14 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 
 from objstore.authz.evaluation import is_signed_with_account_key
-from objstore.authz.iam.principal import EXTERNAL_USER, represented_user, user_in
+from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, represented_user, user_in
 from objstore.authz.request_parser import visible_container
 from objstore.authz.s3_acl import owner_of
 from objstore.core.rate_limits import ACCOUNT, BUCKET, LimitSubject
 from objstore.core.sizes import describe_size
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RAW_TARGET, REMOTE_USER, S3_REQUEST, Environ, client_path_of
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response, plain
 from objstore.http.wsgi.throttle import ASSUMED_BY
 from objstore.middleware.limits.throttle.table import Allowance, Allowances
@@ -73,10 +74,15 @@ class RequestThrottle:
             return self._admits([(ACCOUNT, account), *self._bucket_of(environ)])
         external = environ.get(EXTERNAL_USER)
         also = environ.get(ASSUMED_BY) or represented_user(environ)
-        return self._admits(_subjects(groups, external.owner if external else "", also))
+        is_admitted = self._admits(_subjects(groups, external.owner if external else "", also))
+        if not is_admitted and (caller := external or environ.get(PRINCIPAL)) is not None:
+            notes_of(environ).account = caller.account  # The bucket is not looked up. It counts if this account has it.
+        return is_admitted
 
     def admits_to_bucket(self, environ: Environ) -> bool:
         is_admitted = self._admits(self._bucket_of(environ))
+        if not is_admitted and (path := client_path_of(environ)) is not None:
+            notes_of(environ).account = path.account or ""
         self._is_admitted = True
         self._pace_one_item()
         return is_admitted
