@@ -19,6 +19,7 @@ from objstore.admin.configuration.catalog import NodeCatalog, SettingRefused
 from objstore.admin.configuration.credentials import ROOT_SECRET, CredentialLines, is_credential
 from objstore.admin.configuration.ini_edits import IniDraft
 from objstore.admin.configuration.lowering import lower_cluster
+from objstore.admin.configuration.mistyped_values import expectation_for
 from objstore.admin.configuration.node_files import LATEST_CHANGE, NodeFiles
 from objstore.admin.configuration.replica import Changes, NodeReply, locked_replica, self_correcting, send_to_others
 from objstore.admin.fan_out import query_other_nodes
@@ -235,6 +236,8 @@ def _check(name: str, value: str | None, *, is_remote: bool) -> None:
         raise SettingRefused(f"{name}: expected one line of up to {_VALUE_MAX} characters, without %(name)s")
     if value and has_comment(name.rpartition(".")[2], value):
         raise SettingRefused(f"{name}: a # or ; at the beginning or after a space would begin a comment")
+    if value and (expected := expectation_for(name, value)):
+        raise SettingRefused(f"{name}: expected {expected}")
     if value and not value.isascii() and name.startswith(("objstore.", "swift-constraints.")):
         raise SettingRefused(f"{name}: expected ASCII text")
 

@@ -33,3 +33,5 @@ def test_the_defaults_that_minio_defaults_selects_are_shown_as_the_values(ask):
     assert origins() == ("*", "*")
     ask("POST", "settings", {"values": {"s3api.default_cors_origins": "https://example.com"}})
     assert origins() == ("https://example.com", "*")
+    status, refusal = ask("POST", "settings", {"values": {"s3api.default_cors_origins": "example.com/foo"}})
+    assert status == 409 and "without a path" in refusal["error"] and origins()[0] == "https://example.com"
