@@ -28,6 +28,8 @@ from objstore.admin import journal
 from objstore.admin.remote.errors import refusal_to_json
 from objstore.admin.reports.moves import MoveRateEstimator
 from objstore.admin.users.user_file import UserError
+from objstore.authz.policy.aws_actions import OF_IDENTITIES, UNSUPPORTED_ACTIONS
+from objstore.authz.policy.minio_actions import MINIO_ACTIONS
 from objstore.authz.reasons import ALL_ACCOUNTS, NO_RULE, describe_reason
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
@@ -200,6 +202,11 @@ class ConsoleApp:
             raise ConsoleRefused(HTTPStatus.NOT_FOUND, "Single sign-on is disabled; openid_client_id is not set.")
         return self._openid
 
+    def policy_actions(self, request: management.Request) -> management.Response:
+        """Lets the editor refuse a mistyped action in an Allow, which IAM accepts as AWS does."""
+        known = {action.lower() for action in (*OF_IDENTITIES, *UNSUPPORTED_ACTIONS, *MINIO_ACTIONS)}
+        return _json({"actions": sorted(action for action in known if action.startswith("s3:"))})
+
     def link(self, request: management.Request) -> management.Response:
         """Signs a temporary URL. Browsers offer HMAC only to pages that are served over HTTPS or from localhost."""
         fields = Fields.parse(read_body(request, _BODY_MAX), "body")
@@ -252,6 +259,7 @@ ROUTES: Mapping[tuple[str, str], Callable[[ConsoleApp, management.Request], mana
     ("POST", "/api/v1/logins"): ConsoleApp.log_in,
     ("POST", "/api/v1/openid-requests"): ConsoleApp.begin_openid_login,
     ("POST", "/api/v1/openid-logins"): ConsoleApp.finish_openid_login,
+    ("GET", "/api/v1/policy-actions"): ConsoleApp.policy_actions,
     ("POST", "/api/v1/links"): ConsoleApp.link,
 }
 _RECORDED_ROUTES = {route for route in ROUTES if route[0] != "GET"} - {("POST", "/api/v1/challenges")}
@@ -295,6 +303,7 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("PUT", "/api/v1/users/USER"): users.change_groups,
     ("POST", "/api/v1/users/USER"): users.change_key,
     ("DELETE", "/api/v1/users/USER"): users.remove,
+    ("DELETE", "/api/v1/passwords/USER"): users.disable_key,
     ("GET", "/api/v1/iam-users"): users.list_iam_users,
     ("POST", "/api/v1/user-pushes"): users.push,
     ("POST", "/api/v1/token-keys"): users.rotate_tokens,

@@ -12,7 +12,7 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from urllib.parse import quote, unquote
+from urllib.parse import parse_qs, quote, unquote
 
 from objstore.cluster.local.servers import ServerFile
 from objstore.console.api.request import ConsoleRefused
@@ -29,6 +29,8 @@ _PATHS, _STORAGE_PREFIX = ("/auth/v1.0", "/info"), "/v1/"
 _ESCAPED = "/escaped"
 """Precedes a path whose last segment is encoded twice. A gateway that rewrites paths merges slashes and resolves dot
 segments, so that a request for a//b or a/../b would otherwise act on another object."""
+_AS_STORED = "as-stored"
+"""The parameter of a download. A browser decodes a Content-Encoding, and would save other bytes than the object's."""
 _PROBES = {
     "/minio/index.html": "/minio/health/live",
     **{path: path for path in (f"/minio/health/{name}" for name in ("live", "ready", "cluster", "cluster/read"))},
@@ -93,7 +95,10 @@ class ProxyForwarder:
         except ServiceError as error:
             _log.warning("cannot forward a request to the proxy: %s", error)
             raise ConsoleRefused(HTTPStatus.SERVICE_UNAVAILABLE, "The proxy is not responding. Try again.") from None
-        start_response(f"{response.status} {response.reason}", response_headers(response.headers))
+        received = dict(response.headers)
+        if _AS_STORED in parse_qs(query, keep_blank_values=True) and "content-encoding" in received:
+            received["x-stored-content-encoding"] = received.pop("content-encoding")
+        start_response(f"{response.status} {response.reason}", response_headers(received))
         return _ForwardedBody(response)
 
 

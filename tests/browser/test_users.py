@@ -49,7 +49,7 @@ def test_a_user_is_made_gets_another_key_and_is_deleted(operator, cluster, shown
     assert key not in operator.page()
     operator.presses("New password")
     operator.presses("Create new password")
-    next_key = shown()[1]
+    next_key = shown()[3]
     until(lambda: status(name, next_key) == 200, "the new key is good")
     assert status(name, key) == 401
     operator.presses("Close")
@@ -62,6 +62,37 @@ def test_a_user_is_made_gets_another_key_and_is_deleted(operator, cluster, shown
     assert f'author="cluster:admin" did="user remove \'{name}\'"' in log
     assert key not in log and next_key not in log
     assert operator.complaints() == []
+
+
+@pytest.mark.long
+def test_every_credential_of_a_user_is_shown_and_can_be_ended(operator, cluster, shown):
+    def works(access, secret):
+        return Client(cluster.address, Signer(access, secret)).get("/").status == 200
+
+    name = f"a-{operator.number}:bob"
+    operator.follows("Users")
+    operator.presses("New user")
+    operator.types("Name", name)
+    operator.ticks("All buckets of the account, with full access")
+    operator.presses("Create")
+    first = shown()[:2]
+    until(lambda: works(*first), "the first key works")
+    operator.presses("Close")
+    operator.types("Search by name or access key", name)
+    until(lambda: operator.names() == [name], "the user is found")
+    operator.sees("Password, 1 key")
+    operator.presses(name)
+    operator.presses("New password")
+    operator.sees(f"So does the access key {first[0]}")
+    operator.presses("Create new password")
+    access, secret, _, password = shown()
+    until(lambda: works(access, secret) and works(name, password) and not works(*first), "the new ones replace it")
+    operator.presses("Close")
+    operator.presses(name)
+    operator.presses("Disable the password")
+    operator.presses("Disable")
+    operator.sees("None")
+    until(lambda: not works(access, secret) and not works(name, password), "nothing signs any more")
 
 
 @pytest.mark.long
@@ -155,6 +186,9 @@ def test_a_user_gets_rights_in_buckets_and_they_are_changed(operator, cluster, s
     assert operator.why_disabled() == "Name a bucket, or choose another kind of access."
     operator.types("Bucket 1", "log*")
     assert "Wildcards and folders are not supported." in operator.why_disabled()
+    operator.types("Bucket 1", "lgos")
+    operator.presses("Create")
+    operator.sees("The account admin has no bucket “lgos”.")
     operator.types("Bucket 1", "logs")
     operator.types("Bucket 2", "é <b>")
     operator.chooses_option("Rights in bucket 2", "Read and write")
@@ -200,6 +234,9 @@ def test_the_same_form_creates_an_iam_user_in_another_account(operator, cluster,
     operator.presses("Close")
     operator.sees("Attach a policy")
     assert iam_of(cluster, user)("ListAccessKeys", UserName="carol").all("AccessKeyId") == [key_id]
+    operator.presses("Close")
+    operator.types("Search by name or access key", key_id)
+    until(lambda: operator.names() == [f"{user.partition(':')[0]}:carol"], "the user is found by the key")
     assert operator.complaints() == []
 
 
@@ -259,10 +296,10 @@ def ask_for_own_password(person, cluster, name):
 def test_an_own_new_password_stays_visible_and_the_session_continues(person, cluster, administrator, status):
     ask_for_own_password(person, cluster, administrator)
     person.presses("Create new password")
-    _, key = until(lambda: person.runs(FIELDS), "the password is shown")
+    *_, key = until(lambda: person.runs(FIELDS), "the password is shown")
     person.sees_no("Create new password")
     until(lambda: status(administrator, "first") == 401, "the old password has ended")
-    assert person.runs(FIELDS) == [administrator, key]
+    assert person.runs(FIELDS)[2:] == [administrator, key]
     person.presses("Close")
     bucket = administrator.replace(":", "-")
     person.follows("Buckets")
@@ -283,7 +320,7 @@ def test_a_new_password_outlasts_a_session_that_cannot_be_renewed(person, cluste
     person.runs("const own = fetch; fetch = (url, more) => url.includes('/auth/') ? Promise.reject() : own(url, more)")
     person.presses("Create new password")
     person.sees("Your session has ended.")
-    _, key = person.runs(FIELDS)
+    *_, key = person.runs(FIELDS)
     person.presses("Close")
     person.reloads()
     person.logs_in(administrator, key)

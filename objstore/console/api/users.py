@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from objstore.admin.section_file import SectionFile
@@ -15,13 +16,17 @@ from objstore.admin.users.iam_users import read_iam_users
 from objstore.admin.users.operations import LocalUsers, access_key_to_json, new_key
 from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, parse_name
 from objstore.cluster.strict_json import BadFields, Fields
+from objstore.config.cluster import load_cluster
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.http.status import HTTPStatus
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
+from objstore.middleware.auth.tempauth.access_keys import cluster_key, default_pair
 from objstore.runtime.disk.fs import Fs
 
 _NAME_MAX = 512
 _GROUPS_MAX = 100
+_DISABLED = "disabled."
+"""The beginning of a random key that was shown to nobody. A user's line must have a key."""
 
 
 def has_users(asked: AdminRequest) -> bool:
@@ -31,10 +36,13 @@ def has_users(asked: AdminRequest) -> bool:
 
 def list_users(asked: AdminRequest) -> Mapping[str, Any]:
     users = _users(asked)
-    named = sorted((user.identity, list(user.groups)) for user in users.all())
+    named = sorted((user.identity, list(user.groups), not user.key.startswith(_DISABLED)) for user in users.all())
     return {
-        "users": [{"user": name, "groups": groups} for name, groups in named],
-        "access_keys": [access_key_to_json(pair) for pair in users.access_keys()],
+        "users": [{"user": name, "groups": groups, "has_password": has_key} for name, groups, has_key in named],
+        "access_keys": [
+            {**access_key_to_json(pair), "is_default": pair.is_default, "is_chosen": pair.is_chosen}
+            for pair in users.access_keys()
+        ],
     }
 
 
@@ -45,7 +53,8 @@ def list_iam_users(asked: AdminRequest) -> Mapping[str, Any]:
 def create_user(asked: AdminRequest) -> Mapping[str, Any]:
     fields = asked.fields()
     user = NewUser(*parse_name(fields.text("user", _NAME_MAX)), _key(fields), _groups(fields))
-    return {"key": user.key, "notes": _users(asked).add(user)}
+    notes = _users(asked).add(user)
+    return {**_credentials(asked, user.account, user.name, user.key), "notes": notes}
 
 
 def change_groups(asked: AdminRequest) -> Mapping[str, Any]:
@@ -57,7 +66,19 @@ def change_groups(asked: AdminRequest) -> Mapping[str, Any]:
 
 def change_key(asked: AdminRequest) -> Mapping[str, Any]:
     key = _key(asked.fields()) if asked.body else new_key()
-    return {"key": key, "notes": _users(asked).change_key(*parse_name(asked.name), key)}
+    notes = _users(asked).change_key(*parse_name(asked.name), key)
+    return {**_credentials(asked, *parse_name(asked.name), key), "notes": notes}
+
+
+def disable_key(asked: AdminRequest) -> Mapping[str, Any]:
+    """Replaces a user's key by one that nobody knows, and revokes the access keys that are derived from that."""
+    _check_other(asked)
+    users, (account, name) = _users(asked), parse_name(asked.name)
+    notes = users.change_key(account, name, _DISABLED + new_key())
+    for pair in users.access_keys():
+        if pair.is_default and pair.identity == f"{account}:{name}":
+            notes += users.revoke_access_key(pair.id)
+    return {"notes": list(dict.fromkeys(notes))}
 
 
 def remove(asked: AdminRequest) -> Mapping[str, Any]:
@@ -93,6 +114,13 @@ def rotate_tokens(asked: AdminRequest) -> Mapping[str, Any]:
 
 def _users(request: AdminRequest) -> LocalUsers:
     return LocalUsers(request.directory, request.author, keeps_administrator=True)
+
+
+def _credentials(request: AdminRequest, account: str, name: str, key: str) -> dict[str, str]:
+    """Returns a key that has just been set, and the default access key that is derived from it."""
+    user = replace(_users(request).find(account, name), key=key)  # Another administrator may already have changed it.
+    pair = default_pair(cluster_key(load_cluster(request.directory.etc).secrets), user)
+    return {"key": key, "access_key": pair.id, "secret_key": pair.secret}
 
 
 def _check_other(request: AdminRequest) -> None:

@@ -29,7 +29,7 @@ import { CONSOLE, RequestError, fetchOk } from "./requests.js";
 /**
  * A bucket's main settings, and the user's rights in it: "list", "read", "write" and "delete".
  *
- * @typedef {{rights: string[], is_owner: boolean, can_sign: boolean, is_public: boolean, is_versioned: boolean,
+ * @typedef {{rights: string[], folders?: string[], is_owner: boolean, can_sign: boolean, is_public: boolean, is_versioned: boolean,
  *     has_object_lock?: boolean, may_have_public_objects: boolean, quota_bytes: number | null, quota_count: number | null,
  *     has_versions?: boolean, trash_days?: number | null, storage_policy?: string, move?: Move | null}} Summary
  * @typedef {{from: string, to: string, objects_left?: number, bytes_left?: number}} Move Only owners get the figures.
@@ -110,11 +110,11 @@ export async function logIn(user, key) {
  * Continues a session across a change of its user's password, which invalidates its token. Throws what change() throws.
  *
  * @param {Session} session
- * @param {() => Promise<string>} change returns the new password
+ * @param {() => Promise<[string, string]>} change returns the name and the secret for the new login
  */
 export async function renewSession(session, change) {
     // If the login fails, the next request ends the session.
-    const renewed = change().then((key) => logIn(session.user, key).then((next) => Object.assign(session, { accessKey: undefined }, next), () => {}));
+    const renewed = change().then((login) => logIn(...login).then((next) => Object.assign(session, { accessKey: undefined }, next), () => {}));
     renewal = renewed.catch(() => {});
     await renewed;
 }
@@ -215,10 +215,11 @@ export class Account {
 
     /**
      * @param {string} container
+     * @param {string} [folder] the prefix of the objects for which the rights are reported
      * @returns {Promise<Summary>}
      */
-    async summary(container) {
-        return (await this.ask("GET", container, { query: { "bucket-summary": "" } })).json();
+    async summary(container, folder = "") {
+        return (await this.ask("GET", container, { query: { "bucket-summary": "", ...(folder && { prefix: folder }) } })).json();
     }
 
     /**
@@ -390,7 +391,18 @@ export class Account {
      * @param {string} [version]
      */
     async content(container, name, signal, version) {
-        return (await this.ask("GET", `${container}/${name}`, { signal, query: version ? { "version-id": version } : {} })).blob();
+        return (await this.read(container, name, { signal, version })).blob();
+    }
+
+    /**
+     * Requests an object's bytes as they are stored. The console keeps the browser from decoding a Content-Encoding.
+     *
+     * @param {string} container
+     * @param {string} name
+     * @param {{signal?: AbortSignal, version?: string, headers?: Record<string, string>}} more
+     */
+    read(container, name, { version, ...more }) {
+        return this.ask("GET", `${container}/${name}`, { ...more, query: { "as-stored": "", ...(version && { "version-id": version }) } });
     }
 
     /**
@@ -435,19 +447,6 @@ export class Account {
      */
     async access(container, name, user) {
         return (await this.ask("GET", container, { query: { "access-of": name, user } })).json();
-    }
-
-    /**
-     * Returns the first bytes of an object as text.
-     *
-     * @param {string} container
-     * @param {string} name
-     * @param {number} bytes
-     * @param {string} [version]
-     */
-    async beginning(container, name, bytes, version) {
-        const headers = { Range: `bytes=0-${bytes - 1}` };
-        return (await this.ask("GET", `${container}/${name}`, { headers, query: version ? { "version-id": version } : {} })).text();
     }
 
     /**

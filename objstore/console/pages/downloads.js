@@ -3,6 +3,7 @@
 import { aws } from "./commands.js";
 import { commandText, openDialog } from "./dialogs.js";
 import { element } from "./dom.js";
+import { fetchOk } from "./requests.js";
 import { countText, dateOf, numberText, sizeText } from "./text.js";
 import { ZipArchive } from "./zip.js";
 
@@ -25,7 +26,7 @@ const KEPT_MS = 60000;
  */
 export async function downloadObject(account, bucket, row, canSign, version) {
     if (canSign) {
-        location.assign(await account.link(bucket, row.name)); // The response is an attachment, so the page stays.
+        await stream(`${await account.link(bucket, row.name)}&as-stored`);
         return;
     }
     const words = version ? ["s3api", "get-object", "--bucket", bucket, `--key=${row.name}`, "--version-id", version, "FILE"] : ["s3", "cp", `s3://${bucket}/${row.name}`, "."];
@@ -34,6 +35,24 @@ export async function downloadObject(account, bucket, row, canSign, version) {
         say(`Downloading ${sizeText(row.bytes)} …`);
         save(await account.content(bucket, row.name, signal, version), row.name.split("/").at(-1) || "object");
     });
+}
+
+/**
+ * Lets the browser save the response to a URL, without leaving the page whatever that response is. Throws RequestError.
+ *
+ * @param {string} href
+ */
+async function stream(href) {
+    if (new URL(href).origin === location.origin) {
+        // The browser would not name the cause of a failure. Only a GET finds a large object's missing segments.
+        await (await fetchOk(href, {}, { 409: "The object cannot be read, because a part of it is missing or has changed." })).body?.cancel();
+        element("a", { href, download: "" }).click();
+    } else {
+        // A link to another origin would replace the page with an error, and a frame does not.
+        const frame = element("iframe", { src: href, hidden: true });
+        document.body.append(frame);
+        window.setTimeout(() => frame.remove(), KEPT_MS);
+    }
 }
 
 /**

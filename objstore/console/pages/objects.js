@@ -56,6 +56,7 @@ export function objectsView(account, uploads, container, folder) {
     /** @type {Abilities} */
     const may = { own: false, sign: false, write: true, remove: true, lock: false };
     const move = element("p", { role: "status", hidden: true });
+    const ownFolders = element("p", { hidden: true });
     const bucket = `${account.name}/${container}`;
     const showsDeleted = element("input", { type: "checkbox", checked: showingDeleted.has(bucket), change: () => (showingDeleted[showsDeleted.checked ? "add" : "delete"](bucket), showList()) });
     const ofVersions = element("label", { class: "check secondary", hidden: true }, showsDeleted, "Show deleted objects");
@@ -126,10 +127,13 @@ export function objectsView(account, uploads, container, folder) {
 
     /** Shows the badges, and hides the actions that the user has no right to. */
     async function describe() {
-        const summary = await account.summary(container).catch(() => null); // The list reports the error.
+        const summary = await account.summary(container, folder).catch(() => null); // The list reports the error.
         if (summary) {
             // Without the right to read every object, a policy may still grant rights to some, so nothing is hidden.
-            const has = (/** @type {string} */ right) => summary.is_owner || summary.rights.includes(right) || !summary.rights.includes("read");
+            const below = summary.rights.includes("read") ? [] : (summary.folders ?? []).filter((each) => each.startsWith(folder) && each !== folder);
+            const has = (/** @type {string} */ right) => summary.is_owner || summary.rights.includes(right) || !(summary.rights.includes("read") || below.length > 0);
+            ownFolders.hidden = below.length === 0;
+            ownFolders.replaceChildren("You have rights in: ", ...below.flatMap((each) => [element("a", { href: addressOf(account, container, each) }, nameOf(each)), " "]));
             Object.assign(may, { own: summary.is_owner, sign: summary.can_sign, write: has("write"), remove: has("delete"), lock: summary.has_object_lock === true });
             badges.replaceChildren(...badgesOf(summary, true));
             earlier.field.hidden = !(summary.has_versions ?? summary.is_versioned);
@@ -321,6 +325,7 @@ export function objectsView(account, uploads, container, folder) {
         { class: "view", drop, dragover: over, dragleave: () => node.classList.remove("target") },
         element("div", { class: "bar" }, element("div", { class: "title" }, path(account, container, folder), badges), revealButton("more", "More actions"), folder ? null : ofBucket),
         move,
+        ownFolders,
         tools,
         selected,
         list.node,

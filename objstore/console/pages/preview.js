@@ -54,22 +54,23 @@ export async function previewOf(account, bucket, { name, bytes, content_type: ty
         return [];
     }
     if (TEXTS.test(type)) {
-        const text = await account.beginning(bucket, name, LIMITS.text, version);
-        const more = bytes > LIMITS.text ? [element("p", { class: "faint" }, `Showing the first ${sizeText(LIMITS.text)}`)] : [];
-        return [element("pre", { tabindex: 0, "aria-label": "Preview" }, text), ...more];
+        const found = await decodedBeginning(await account.read(bucket, name, { version }), LIMITS.text);
+        const more = found?.isCut ? [element("p", { class: "faint" }, `Showing the first ${sizeText(LIMITS.text)}`)] : [];
+        return found ? [element("pre", { tabindex: 0, "aria-label": "Preview" }, await found.content.text()), ...more] : undecodable();
     }
     const kind = PICTURES.test(type) ? "img" : PDF.test(type) ? "iframe" : type.startsWith("audio/") ? "audio" : type.startsWith("video/") ? "video" : "";
     if (!kind) {
         return [];
     }
     if (bytes > LIMITS.whole && (kind === "img" || !canSign)) {
-        return [element("p", { class: "faint" }, `There is no preview above ${sizeText(LIMITS.whole)}. Download the file to see it.`)];
+        return tooLarge();
     }
 
-    async function loaded() {
-        const control = new AbortController();
-        dialog.addEventListener("close", () => control.abort());
-        const content = await account.content(bucket, name, control.signal, version);
+    const control = new AbortController();
+    dialog.addEventListener("close", () => control.abort());
+
+    /** @param {Blob} content */
+    async function urlOf(content) {
         if (kind === "img") {
             return dataUrl(content);
         }
@@ -80,10 +81,46 @@ export async function previewOf(account, bucket, { name, bytes, content_type: ty
         return url;
     }
 
-    const src = canSign ? `${await account.link(bucket, name)}&inline` : await loaded();
+    const found = canSign ? null : await decodedBeginning(await account.read(bucket, name, { signal: control.signal, version }), LIMITS.whole);
+    if (!canSign && (!found || found.isCut)) {
+        return found ? tooLarge() : undecodable();
+    }
+    const src = found ? await urlOf(found.content) : `${await account.link(bucket, name)}&inline`;
     // A player preloads only the metadata, and fetches the rest in ranges during playback.
     const player = { controls: true, preload: "metadata", "aria-label": "Preview" };
     return [element(kind, { src, ...(kind === "img" ? { alt: "Preview" } : kind === "iframe" ? { title: "Preview" } : player) })];
+}
+
+const tooLarge = () => [element("p", { class: "faint" }, `There is no preview above ${sizeText(LIMITS.whole)}. Download the file to see it.`)];
+const undecodable = () => [element("p", { class: "faint" }, "There is no preview, because the object's Content-Encoding cannot be decoded.")];
+
+/**
+ * Returns the first bytes of a response of Account.read() without their Content-Encoding, or null if it cannot be decoded.
+ *
+ * @param {Response} response
+ * @param {number} limit
+ */
+async function decodedBeginning(response, limit) {
+    const encoding = response.headers.get("x-stored-content-encoding")?.toLowerCase() ?? "identity";
+    const body = /** @type {ReadableStream<any>} */ (response.body);
+    const pieces = [];
+    let size = 0;
+    try {
+        const format = /** @type {CompressionFormat} */ (encoding === "br" ? "brotli" : encoding);
+        // Some clients store a character set or another word here, which browsers ignore too.
+        const reader = (/^(gzip|deflate|br|zstd)$/.test(encoding) ? body.pipeThrough(new DecompressionStream(format)) : body).getReader();
+        for (let next; size <= limit && !(next = await reader.read()).done; size += next.value.length) {
+            pieces.push(next.value);
+        }
+        void reader.cancel().catch(() => {});
+    } catch (error) {
+        if (encoding === "identity") {
+            throw error;
+        }
+        void body.cancel().catch(() => {});
+        return null;
+    }
+    return { content: new Blob(pieces).slice(0, limit, response.headers.get("content-type") ?? ""), isCut: size > limit };
 }
 
 /**

@@ -15,6 +15,7 @@ import { clusterView, verdictMark } from "./cluster.js";
 import { configurationView } from "./configuration.js";
 import { closeDialogs, openDialog } from "./dialogs.js";
 import { element, icon, nameOf, revealButton } from "./dom.js";
+import { eventTargetsView } from "./event_targets.js";
 import { historyView } from "./history.js";
 import { Iam } from "./identities/iam.js";
 import { ADDRESS as IDENTITIES, identitiesView } from "./identities/view.js";
@@ -45,6 +46,7 @@ const PAGES = /** @type {const} */ ([
     { href: "#/cluster/rings", text: "Rings", picture: "ring", view: ringsView },
     { href: "#/cluster/site", text: "Second site", picture: "link", view: siteView },
     { href: "#/cluster/replication", text: "Replication", picture: "upload", view: targetsView },
+    { href: "#/cluster/events", text: "Events", picture: "link", view: eventTargetsView },
     { href: "#/cluster/configuration", text: "Configuration", picture: "sliders", view: configurationView },
 ]);
 

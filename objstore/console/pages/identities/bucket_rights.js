@@ -2,6 +2,7 @@
 
 import { isS3Name } from "../commands.js";
 import { element } from "../dom.js";
+import { orIfForbidden } from "../requests.js";
 
 /** @typedef {Map<string, "read" | "write">} Grants the right in each bucket */
 
@@ -96,11 +97,19 @@ export function grantFields(initial, owner) {
         }
     }
 
+    /** @returns {Grants} */
+    const grants = () => new Map(rows.filter(({ name }) => name.value.trim()).map(({ name, right }) => [name.value.trim(), right.value === "read" ? "read" : "write"]));
+
+    /** Throws if a bucket that the user has added does not exist, as far as the user can tell. */
+    async function check() {
+        for (const bucket of grants().keys()) {
+            if (!initial.has(bucket) && (await owner().head(bucket).catch(orIfForbidden(true))) === null) {
+                throw new Error(`The account ${owner().shortName} has no bucket “${bucket}”. Correct the name, or create the bucket first.`);
+            }
+        }
+    }
+
     initial.forEach((right, bucket) => addRow(bucket, right));
     grow();
-    return {
-        node,
-        /** @returns {Grants} */
-        grants: () => new Map(rows.filter(({ name }) => name.value.trim()).map(({ name, right }) => [name.value.trim(), right.value === "read" ? "read" : "write"])),
-    };
+    return { node, grants, check };
 }

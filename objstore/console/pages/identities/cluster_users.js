@@ -12,8 +12,8 @@ import { countText, dateText } from "../text.js";
 import { grantFields, grantGroups, grantsIn, grantsProblem, isGrant } from "./bucket_rights.js";
 
 /**
- * @typedef {{id: string, user: string, name: string, until: string | null, is_valid: boolean}} AccessKey
- * @typedef {{user: string, groups: string[], keys: AccessKey[]}} UserRow
+ * @typedef {{id: string, user: string, name: string, until: string | null, is_valid: boolean, is_default: boolean, is_chosen: boolean}} AccessKey
+ * @typedef {{user: string, groups: string[], has_password: boolean, keys: AccessKey[]}} UserRow
  * @typedef {import("../administration.js").Administration} Administration
  */
 
@@ -122,7 +122,7 @@ function rightsFields(initial, owner) {
         return grantsProblem(buckets.grants()) || (isMixed ? "The ticked permission grants more than the rights in buckets. Use one or the other." : "");
     }
 
-    return { nodes: [...boxes.map(({ node }) => node), buckets.node, element("label", {}, "Other groups, for use in ACLs", more)], groups, problem };
+    return { nodes: [...boxes.map(({ node }) => node), buckets.node, element("label", {}, "Other groups, for use in ACLs", more)], groups, problem, check: buckets.check };
 }
 
 /**
@@ -133,19 +133,50 @@ function rightsFields(initial, owner) {
  * @param {() => void} changed
  */
 export async function openUser(administration, user, changed) {
-    const { groups, keys } = await currentUser(administration, user);
+    const { groups, has_password: hasPassword, keys } = await currentUser(administration, user);
+    const isOwn = user === administration.session.user;
+    const derived = keys.filter((key) => key.is_default).map(({ id }) => id);
     const path = `users/${encodeURIComponent(user)}`;
-    const items = element("ul", { class: "versions" }, ...keys.map(keyItem));
+    const items = element("ul", { class: "versions" }, passwordItem(), ...keys.map(keyItem));
     const button = (/** @type {string} */ text, /** @type {() => void} */ click) => element("button", { type: "button", click }, text);
     const footer = element("footer", {}, button("Change permissions", changeRights), button("New password", newKey), button("New access key", newAccessKey), button("Access", access));
-    const heading = element("h3", {}, "S3 access keys");
+    const heading = element("h3", {}, "Credentials");
     const dialog = openDialog("User", element("p", {}, nameOf(user, "whole")), element("p", {}, rightsText(groups)), heading, items, footer);
 
+    function passwordItem() {
+        const detail = hasPassword ? `For the console and Swift, and for S3 with ${user} as the access key` : "Disabled";
+        const disable = hasPassword && !isOwn ? element("button", { type: "button", "aria-label": "Disable the password", click: disablePassword }, "Disable") : null;
+        return element("li", {}, element("div", { class: "two-lines" }, element("span", {}, "Password"), element("span", { class: "faint" }, detail)), disable);
+    }
+
+    /** Says which credentials end with the password, and which do not. */
+    function passwordEffect() {
+        const others = keys.filter((key) => key.is_valid && !key.is_default).map(({ id }) => id);
+        const ending = derived.length > 0 ? ` So does the access key ${derived.join(", ")}, which is derived from it.` : "";
+        return `The current password stops working immediately, with ${isOwn ? "your other" : "its"} sessions.${ending}${others.length > 0 ? ` These access keys keep working: ${others.join(", ")}.` : ""}`;
+    }
+
+    function disablePassword() {
+        dialog.close();
+        confirmRemoval({
+            title: "Disable this user's password?",
+            name: user,
+            explanation: passwordEffect(),
+            holdsSomething: false,
+            action: "Disable",
+            async run() {
+                showMissedNodes(await administration.ask("DELETE", `passwords/${encodeURIComponent(user)}`));
+                changed();
+            },
+        });
+    }
+
     /** @param {AccessKey} key */
-    function keyItem({ id, name, until, is_valid: isValid }) {
+    function keyItem({ id, name, until, is_valid: isValid, is_default: isDefault, is_chosen: isChosen }) {
+        const origin = isDefault ? "Access key, derived from the password" : isChosen ? "Access key, which only a restart with other variables replaces" : name || "Access key";
         const when = until ? `${isValid ? "expires" : "expired"} ${dateText(until)}` : "";
-        const revoke = element("button", { type: "button", "aria-label": `Revoke ${id}`, click: () => revokeKey(id) }, "Revoke");
-        return element("li", {}, element("div", { class: "two-lines" }, element("code", {}, id), element("span", { class: "faint" }, [name, when].filter(Boolean).join(", "))), revoke);
+        const revoke = isChosen ? null : element("button", { type: "button", "aria-label": `Revoke ${id}`, click: () => revokeKey(id) }, "Revoke");
+        return element("li", {}, element("div", { class: "two-lines" }, element("code", {}, id), element("span", { class: "faint" }, [origin, when].filter(Boolean).join(", "))), revoke);
     }
 
     /** @param {string} id */
@@ -181,6 +212,7 @@ export async function openUser(administration, user, changed) {
             action: "Change",
             whyDisabled: () => (command.update(), rights.problem() || unlessChanged(String(rights.groups().sort()) !== String([...opened].sort()))),
             async run() {
+                await rights.check();
                 const current = normalized((await currentUser(administration, user)).groups);
                 showMissedNodes(await administration.ask("PUT", path, { groups: mergedSet(opened, rights.groups(), current) }));
                 changed();
@@ -192,22 +224,22 @@ export async function openUser(administration, user, changed) {
         dialog.close();
         const command = commandNote(() => administration.command("user passwd", user));
         command.update();
-        const isOwn = user === administration.session.user;
-        const effect = `The old password stops working immediately, as do ${isOwn ? "your other" : "all"} sessions and the first access key, which are derived from it.`;
+        const { accessKey } = administration.session;
+        const endsSession = isOwn && (accessKey === undefined || derived.includes(accessKey));
 
+        /** Returns the new login of the session's kind, because the connection may not carry a password. @returns {Promise<[string, string]>} */
         async function change() {
             const made = await administration.ask("POST", path);
-            openSecrets(`Password of ${user}`, { User: user, Password: made.key });
-            showMissedNodes(made);
-            return made.key;
+            showCredentials(user, made);
+            return accessKey ? [made.access_key, made.secret_key] : [user, made.key];
         }
 
         openForm({
             title: `New password for ${user}`,
-            content: [element("p", {}, effect, isOwn ? " This is your own user. You stay logged in, and need the new password for your next login." : ""), command.node],
+            content: [element("p", {}, hasPassword ? passwordEffect() : "", " The new password comes with a new access key.", isOwn ? " This is your own user. You stay logged in." : ""), command.node],
             action: "Create new password",
             async run() {
-                await (isOwn ? renewSession(administration.session, change) : change());
+                await (endsSession ? renewSession(administration.session, change) : change());
                 changed();
             },
         });
@@ -244,6 +276,17 @@ function rightsText(groups) {
     const others = groups.filter((group) => !(group in RIGHTS) && !isGrant(group));
     const lists = others.length > 0 ? `, including through the groups ${others.join(", ")}` : "";
     return [...texts, ...grants, `Has the access that ACLs grant${lists}`].join(". ") + ".";
+}
+
+/**
+ * Shows a new password, and the access key that is derived from it.
+ *
+ * @param {string} user
+ * @param {{key: string, access_key: string, secret_key: string, notes: string[]}} made
+ */
+export function showCredentials(user, made) {
+    openSecrets(`Keys of ${user}`, { "Access key": made.access_key, "Secret key": made.secret_key, "User for the console and Swift": user, Password: made.key });
+    showMissedNodes(made);
 }
 
 /**

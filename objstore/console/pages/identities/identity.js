@@ -56,7 +56,7 @@ export function openNewIdentity(iam, kind, changed) {
         return;
     }
     const field = nameField();
-    const { node: buckets, grants } = grantFields(new Map(), () => iam.account);
+    const { node: buckets, grants, check } = grantFields(new Map(), () => iam.account);
     const equivalent = commandNote(async () => {
         const name = field.value.trim() || "NAME";
         const put = iam.command(`put-${lower}-policy`, `--${lower}-name`, name, "--policy-name", GRANTS, "--policy-document", "file://policy.json");
@@ -67,7 +67,7 @@ export function openNewIdentity(iam, kind, changed) {
         content: [element("label", {}, "Name", field), buckets, equivalent.node],
         action: "Create",
         whyDisabled: () => (equivalent.update(), unlessEntered(field.value.trim(), "a name") || policyProblem(grants())),
-        run: () => create(field.value.trim(), {}, grants().size > 0 ? grantPolicy(grants()) : ""),
+        run: () => check().then(() => create(field.value.trim(), {}, grants().size > 0 ? grantPolicy(grants()) : "")),
     });
 }
 

@@ -4,7 +4,7 @@
 import { commandNote, openForm, openSecrets, unlessEntered } from "../dialogs.js";
 import { element } from "../dom.js";
 import { grantFields, grantGroups, grantPolicy, grantsProblem, policyProblem } from "./bucket_rights.js";
-import { accountOf, groupWords, showMissedNodes } from "./cluster_users.js";
+import { accountOf, groupWords, showCredentials } from "./cluster_users.js";
 import { Iam } from "./iam.js";
 import { GRANTS, openIdentity } from "./identity.js";
 import { nameField } from "./policies.js";
@@ -87,7 +87,10 @@ export function openNewUser({ iam, hasIam, administration, accounts }, changed) 
         ],
         action: "Create",
         whyDisabled,
-        run: () => (isIam() ? createInIam(client(), user(), access(), grants()) : createInCluster(administration, `${account()}:${user()}`, groups())).finally(changed),
+        async run() {
+            await (access() === "buckets" && buckets.check());
+            await (isIam() ? createInIam(client(), user(), access(), grants()) : createInCluster(administration, `${account()}:${user()}`, groups())).finally(changed);
+        },
     });
 }
 
@@ -116,10 +119,7 @@ function nameProblem(name, isIam) {
  */
 async function createInCluster(administration, user, groups) {
     const made = await administration.ask("POST", "users", { user, groups });
-    // The user exists, so its key is shown even if the second request fails.
-    const pair = await administration.ask("POST", "access-keys", { user, name: "", expires: null }).catch(() => null);
-    openSecrets(`Keys of ${user}`, { ...(pair && { "Access key": pair.id, "Secret key": pair.secret }), "User for the console and Swift": user, Password: made.key });
-    showMissedNodes(made);
+    showCredentials(user, made);
 }
 
 /**

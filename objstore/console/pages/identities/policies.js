@@ -2,6 +2,7 @@
 
 import { commandNote, confirmRemoval, openDialog, openForm, unlessChanged, unlessEntered } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
+import { CONSOLE, fetchOk } from "../requests.js";
 import { checkUnchanged } from "../stale.js";
 import { withRepair } from "./iam.js";
 
@@ -56,6 +57,7 @@ export function openEditor({ title, name, text, read, label = "Policy", note = "
             if (/:::BUCKET["/]/.test(editor.value)) {
                 throw new Error("Replace BUCKET with the name of a bucket.");
             }
+            await checkActions(editor.value, text);
             checkUnchanged(text, read ? await read() : text);
             // trim() also removes the byte order mark of a pasted file.
             await save(wanted(), editor.value.trim());
@@ -63,6 +65,32 @@ export function openEditor({ title, name, text, read, label = "Policy", note = "
     });
     dialog.classList.add("wide");
     editor.setSelectionRange(0, 0);
+}
+
+/**
+ * Throws if the user has added an action of S3 that does not exist. IAM would accept it in an Allow, and grant nothing.
+ *
+ * @param {string} wanted
+ * @param {string} opened
+ */
+async function checkActions(wanted, opened) {
+    const added = actionsIn(wanted).filter((action) => /^s3:/i.test(action) && !actionsIn(opened).includes(action));
+    /** @type {string[]} */
+    const known = added.length > 0 ? (await (await fetchOk(`${CONSOLE}/api/v1/policy-actions`)).json()).actions : [];
+    const patternOf = (/** @type {string} */ action) => new RegExp(`^${action.replace(/[^\w:*?]/g, "-").replaceAll("?", ".").replace(/\*+/g, ".*")}$`, "i");
+    const unknown = added.find((action) => !known.some((each) => patternOf(action).test(each)));
+    if (unknown) {
+        throw new Error(`There is no action ${unknown}.`);
+    }
+}
+
+/** Returns the actions of a policy, or none if it is malformed, which the server explains. @param {string} text */
+function actionsIn(text) {
+    try {
+        return [JSON.parse(text.trim()).Statement].flat().flatMap(({ Action = [] }) => Action).map(String);
+    } catch {
+        return [];
+    }
 }
 
 /** @param {string} text */

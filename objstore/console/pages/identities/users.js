@@ -2,7 +2,7 @@
 // cluster's configuration and the IAM users of their accounts.
 
 import { element, icon, iconButton, nameOf, searchField } from "../dom.js";
-import { RequestError } from "../requests.js";
+import { RequestError, orIfForbidden } from "../requests.js";
 import { RowList } from "../row_list.js";
 import { S3Error } from "../s3.js";
 import { countText } from "../text.js";
@@ -11,7 +11,7 @@ import { Iam } from "./iam.js";
 import { openIdentity, removeIdentity } from "./identity.js";
 import { openNewUser } from "./new_user.js";
 
-/** @typedef {{name: string, keys: string[] | null, rights: string, open: () => void, remove?: () => unknown}} ListedUser */
+/** @typedef {{name: string, keys: string[] | null, hasPassword?: boolean, rights: string, open: () => void, remove?: () => unknown}} ListedUser */
 
 /** The most accounts whose IAM users are listed without a search for their account, because each costs a request. */
 const ACCOUNTS_MAX = 50;
@@ -37,7 +37,7 @@ export function userList(iam, administration) {
     const list = new RowList({
         label: "Users",
         noun: "user",
-        columns: ["User", "Access keys", "Permissions", ""],
+        columns: ["User", "Credentials", "Permissions", ""],
         cells,
         async more(last) {
             if (last) {
@@ -46,7 +46,8 @@ export function userList(iam, administration) {
             const listed = await (all ??= load().catch((error) => ((all = null), Promise.reject(error))));
             const wanted = search.input.value.trim();
             const rows = [...listed, ...(await ofSearchedAccount(wanted))].sort(byName);
-            return rows.filter(({ name, keys }) => name.toLowerCase().includes(wanted.toLowerCase()) || keys?.includes(wanted));
+            const found = rows.filter(({ name, keys }) => name.toLowerCase().includes(wanted.toLowerCase()) || keys?.includes(wanted));
+            return found.length > 0 || !wanted ? found : holdersOf(wanted, listed);
         },
         empty() {
             const none = "No users yet. Create one to give a person or an application its own keys.";
@@ -94,11 +95,35 @@ export function userList(iam, administration) {
         const configured = users.map((row) => ({
             name: row.user,
             keys: row.keys.map(({ id }) => id),
+            hasPassword: row.has_password,
             rights: shortRights(row.groups),
             open: () => openUser(administration, row.user, again),
             remove: () => removeUser(administration, row.user, again),
         }));
         return [...configured, ...results.flatMap((each) => (each.status === "fulfilled" ? each.value : []))];
+    }
+
+    /**
+     * Returns the IAM users who have an access key. IAM's list of users does not include their keys.
+     *
+     * @param {string} key
+     * @param {ListedUser[]} listed
+     */
+    async function holdersOf(key, listed) {
+        if (administration.report?.has_users) {
+            /** @type {{users: {account: string, user: string, access_keys: string[]}[]}} */
+            const { users } = await administration.ask("GET", "iam-users");
+            return users.filter((each) => each.access_keys.includes(key)).map(({ account, user }) => iamUser(new Iam(accountOf(administration, account)), `${account}:`, user));
+        }
+        for (const row of listed) {
+            if (search.input.value.trim() !== key) {
+                break;
+            }
+            if ((await iam.list("ListAccessKeys", { UserName: row.name }).catch(orIfForbidden([]))).some(({ AccessKeyId }) => AccessKeyId === key)) {
+                return [row];
+            }
+        }
+        return [];
     }
 
     /**
@@ -123,13 +148,12 @@ export function userList(iam, administration) {
      * @returns {Promise<ListedUser[]>}
      */
     async function iamUsers(client, prefix) {
-        return (await client.list("ListUsers")).map(({ UserName: name }) => ({
-            name: prefix + name,
-            keys: null,
-            rights: "IAM policies",
-            open: () => openIdentity(client, "User", name),
-            remove: () => removeIdentity(client, "User", name, again),
-        }));
+        return (await client.list("ListUsers")).map(({ UserName }) => iamUser(client, prefix, UserName));
+    }
+
+    /** @type {(client: Iam, prefix: string, name: string) => ListedUser} */
+    function iamUser(client, prefix, name) {
+        return { name: prefix + name, keys: null, rights: "IAM policies", open: () => openIdentity(client, "User", name), remove: () => removeIdentity(client, "User", name, again) };
     }
 
     /** @param {string[] | null} accounts @param {boolean} hasIam */
@@ -153,10 +177,11 @@ function byName(one, other) {
 }
 
 /** @param {ListedUser} row */
-function cells({ name, keys, rights, open, remove }) {
+function cells({ name, keys, hasPassword, rights, open, remove }) {
+    const credentials = [...(hasPassword ? ["Password"] : []), ...(keys?.length ? [countText(keys.length, "key")] : [])];
     return [
         element("span", { class: "main-cell" }, icon("user"), element("button", { type: "button", class: "link", click: open }, nameOf(name))),
-        element("span", { class: "number" }, keys ? countText(keys.length, "key") : ""),
+        element("span", { class: "number" }, keys ? credentials.join(", ") || "None" : ""),
         element("span", { class: "date" }, rights),
         element("span", { class: "actions" }, remove ? iconButton("remove", `Delete ${name}`, remove) : null),
     ];

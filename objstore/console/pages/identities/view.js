@@ -73,5 +73,5 @@ function iamList(iam, { kind, text: title, picture, none }) {
     const create = () => (kind === "Policy" ? openNewPolicy(iam, again) : openNewIdentity(iam, kind, again));
     const add = element("button", { type: "button", class: "main", click: create }, icon("add"), `New ${noun}`);
     void list.load();
-    return [element("div", { class: "bar tools" }, search.node, add), list.node];
+    return [element("div", { class: "bar tools" }, search.node, add), element("p", { class: "faint" }, `These are the ${title.toLowerCase()} of the account ${iam.account.shortName}.`), list.node];
 }

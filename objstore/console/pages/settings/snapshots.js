@@ -7,6 +7,7 @@ import { s3Request } from "../s3.js";
 import { checkUnchanged } from "../stale.js";
 import { countText, dateText } from "../text.js";
 import { choiceField, textField, textIn } from "./fields.js";
+import { openSnapshot } from "./snapshot_content.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
 /** @typedef {import("../account.js").Account} Account */
@@ -41,7 +42,8 @@ export async function edit(account, bucket, changed) {
         const rows = current.snapshots.map(({ name, alias, created, isReady }) => {
             const detail = isReady ? `${dateText(created)}, readable as the bucket ${alias}` : "Unfinished";
             const remove = element("button", { type: "button", "aria-label": `Delete ${name}`, click: () => openDeletion(account, bucket, name, reload) }, "Delete");
-            return element("li", {}, element("div", {}, element("strong", {}, name), element("span", { class: "faint" }, detail)), remove);
+            const browse = isReady ? element("button", { type: "button", "aria-label": `Browse ${name}`, click: () => openSnapshot(account, bucket, name) }, "Browse") : null;
+            return element("li", {}, element("div", {}, element("strong", {}, name), element("span", { class: "faint" }, detail)), browse, remove);
         });
         list.replaceChildren(...rows.reverse());
     }

@@ -4,12 +4,14 @@
 
 import { openDialog } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
+import * as cors from "./cors.js";
 import * as encryption from "./encryption.js";
 import * as events from "./events.js";
 import * as lifecycle from "./lifecycle.js";
 import * as objectLock from "./object_lock.js";
 import * as policy from "./policy.js";
 import * as publicAccess from "./public_access.js";
+import * as publicPrefixes from "./public_prefixes.js";
 import * as quota from "./quota.js";
 import * as replication from "./replication.js";
 import * as sharing from "./sharing.js";
@@ -32,6 +34,7 @@ import * as website from "./website.js";
 /** @type {Record<string, Feature>} */
 const FEATURES = {
     "Public access": publicAccess,
+    "Public prefixes": publicPrefixes,
     Sharing: sharing,
     Policy: policy,
     Versioning: versioning,
@@ -43,6 +46,7 @@ const FEATURES = {
     Events: events,
     Replication: replication,
     Website: website,
+    CORS: cors,
     Quota: quota,
     Tags: tags,
 };

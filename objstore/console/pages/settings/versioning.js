@@ -16,8 +16,10 @@ export async function state(account, bucket) {
 
 /** @type {Feature["edit"]} */
 export async function edit(account, bucket, changed) {
-    if ((await account.summary(bucket)).has_object_lock) {
-        openDialog("Versioning", element("p", {}, nameOf(bucket, "whole")), element("p", {}, "Versioning is on. It cannot be suspended, because the bucket has object lock."));
+    const { has_object_lock: hasLock, trash_days: trashDays } = await account.summary(bucket);
+    if (hasLock || trashDays) {
+        const reason = hasLock ? "the bucket has object lock" : "the trash needs it. Turn the trash off first";
+        openDialog("Versioning", element("p", {}, nameOf(bucket, "whole")), element("p", {}, `Versioning is on. It cannot be suspended, because ${reason}.`));
         return;
     }
     const known = await storedHeaders(account, bucket);

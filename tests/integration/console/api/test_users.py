@@ -18,10 +18,27 @@ def test_a_new_cluster_has_an_administrator_besides_its_first_user(ask):
     status, found = ask("GET", "users")
     assert status == 200
     assert found["users"] == [
-        {"user": OWNER, "groups": [".admin"]},
-        {"user": BOSS, "groups": [".admin", ".reseller_admin"]},
+        {"user": OWNER, "groups": [".admin"], "has_password": True},
+        {"user": BOSS, "groups": [".admin", ".reseller_admin"], "has_password": True},
     ]
     assert [key["user"] for key in found["access_keys"]] == [OWNER, BOSS]
+
+
+def test_a_new_user_has_only_the_credentials_that_were_shown_and_loses_them_with_the_password(ask, directory):
+    def credentials():
+        found = ask("GET", "users")[1]
+        (has_password,) = (each["has_password"] for each in found["users"] if each["user"] == "a:b")
+        return has_password, [each["id"] for each in found["access_keys"] if each["user"] == "a:b"]
+
+    made = ask("POST", "users", {"user": "a:b", "groups": []})[1]
+    assert credentials() == (True, [made["access_key"]])
+    assert LocalUsers(directory, "test").secret(made["access_key"]) == made["secret_key"]
+    other = ask("POST", "access-keys", {"user": "a:b", "name": "", "expires": None})[1]["id"]
+    assert ask("DELETE", "passwords/a:b") == (200, {"notes": []})
+    assert credentials() == (False, [other]) and LocalUsers(directory, "test").key("a", "b") != made["key"]
+    renewed = ask("POST", "users/a:b")[1]
+    assert credentials() == (True, [renewed["access_key"], other])
+    assert ask("DELETE", f"passwords/{BOSS}")[0] == 409
 
 
 def test_keys_are_in_the_answer_that_makes_them_and_in_no_list(ask, directory):
