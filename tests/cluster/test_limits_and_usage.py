@@ -109,6 +109,7 @@ def test_all_credentials_of_a_user_count_as_the_user_in_both_apis(cluster):
         assert "team:alice  1 requests/s" in done(cluster, "limit", action=["list"])
     assert statuses(lambda key: alice.ask("GET", f"/photos/{key}")) == {404}
     assert until(lambda: usage(cluster).get("team:alice", {}).get("throttled", 0) >= 5, "the refusals are counted")
+    assert usage(cluster)["AUTH_team/photos"]["throttled"]
 
 
 def test_clients_without_access_use_up_no_allowance_and_meet_no_limit(cluster):

@@ -42,7 +42,7 @@ def _line(record: RequestRecord, node: str) -> str:
     """Formats a record directly, which takes a third of the time of json.dumps()."""
     (
         at_s, request_id, api, action, account, bucket, key, version_id, user, access_key, client, status, error,
-        received, sent, duration_s, first_byte_s, rule, method, path, agent, detail, _, _, _,
+        received, sent, duration_s, first_byte_s, rule, method, path, agent, detail, _, _, _, session,
     ) = record  # fmt: skip
     return (
         f'{{"time":"{_second(int(at_s))}.{int(at_s % 1 * 1e6):06d}Z","node":{node},"request_id":{_text(request_id)},'
@@ -51,7 +51,7 @@ def _line(record: RequestRecord, node: str) -> str:
         f'"client":{_text(client)},"status":{status:d},"error":{_text(error)},"rule":{_text(rule)},'
         f'"received_bytes":{received},"sent_bytes":{sent},"duration_us":{int(duration_s * 1e6)},'
         f'"first_byte_us":{int(first_byte_s * 1e6)},"method":{_text(method)},"path":{_text(path)},'
-        f'"user_agent":{_text(agent)},"detail":{_text(detail)}}}\n'
+        f'"user_agent":{_text(agent)},"detail":{_text(detail)},"session":{_text(session)}}}\n'
     )
 
 

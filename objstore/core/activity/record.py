@@ -70,6 +70,7 @@ class RequestRecord(NamedTuple):
     items: The further objects that it acted on. They add no requests and no bytes.
     access_log: It is None unless a bucket of the request has an access log.
     counts_as: For a service account of an owner, that owner, whose usage includes the request. No log shows it.
+    session: The name of the session, if the caller has temporary credentials with one.
     """
 
     at_s: float
@@ -97,6 +98,7 @@ class RequestRecord(NamedTuple):
     items: tuple[RequestItem, ...] = ()
     access_log: AccessLogFacts | None = None
     counts_as: str = ""
+    session: str = ""
 
     def item_records(self) -> Iterator[RequestRecord]:
         """Yields a record for each item, which has the request's ID and caller, and names its action in `detail`."""

@@ -1,6 +1,6 @@
 """Reports a bucket's main settings with the caller's own rights, and finds the buckets that are shared with the caller.
 
-    GET /v1/ACCOUNT/CONTAINER?bucket-summary
+    GET /v1/ACCOUNT/CONTAINER?bucket-summary[&prefix=…]
     GET /v1/ACCOUNT?shared-buckets[&prefix=…]
 
 No index of grants exists, because ACLs, policies and groups change independently. The search therefore examines the
@@ -11,6 +11,7 @@ without executing them. A response names only buckets in which the caller has a 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
@@ -27,9 +28,11 @@ from objstore.authz.bucket_access import (
 from objstore.authz.check import denial, is_owner
 from objstore.authz.evaluation import is_signed_with_account_key, names_of
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL
+from objstore.authz.iam.service import principal_of
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
 from objstore.authz.key_tokens import is_limited
 from objstore.authz.namesakes import granted_names
+from objstore.authz.policy.void_statements import S3_ARN
 from objstore.authz.s3_acl import owner_of
 from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo
@@ -52,6 +55,8 @@ MEDIA_TYPE = "application/vnd.objstore.buckets+json"
 EXAMINED_MAX = 1000
 """The most buckets that one search examines from each source. Each may cost a request to a container server."""
 _AT_ONCE = 8
+_FOLDERS_MAX = 20
+_LITERAL_FOLDER = re.compile(r"[^*?$]*/")
 _RIGHTS = {"list": ("GET", ""), "read": ("GET", "/*"), "write": ("PUT", "/*"), "delete": ("DELETE", "/*")}
 """The method and the end of the path for each right. The object `*` matches only patterns for all objects."""
 _CALLER_KEYS = (keys.REMOTE_USER, keys.RESELLER, keys.SESSION, EXTERNAL_USER, PRINCIPAL, IDENTITY, SERVICE_IDENTITY)
@@ -92,15 +97,19 @@ class BucketSummaries:
         if not _has_login(environ):
             return _refusal(request)
         info = self._infos.container(environ, path.account, path.container)
-        rights = _rights(environ, bucket, info)
+        rights, folders = (
+            _rights(environ, bucket, info, request.query.get("prefix", "")),
+            _folders(environ, bucket, info),
+        )
         owns = _is_owner(environ, path.account)
-        if not (rights or owns or _is_named_in_policy(environ, bucket, info)):
+        if not (rights or owns or folders or _is_named_in_policy(environ, bucket, info)):
             return _refusal(request)
         if not info.exists:
             return page(HTTPStatus.NOT_FOUND if info.status in _GONE else HTTPStatus.SERVICE_UNAVAILABLE)
         return _json(
             {
                 "rights": rights,
+                "folders": folders,
                 "is_owner": owns,
                 "can_sign": owns and not is_limited(environ),
                 "is_public": _is_public(environ, bucket, info),
@@ -156,7 +165,9 @@ class BucketSummaries:
         if not info.exists:
             return False if info.status in _GONE else None
         private = replace(info, sysmeta={**info.sysmeta, BLOCK: ",".join(BLOCKS)})
-        return bool(_rights(environ, bucket, private)) or _is_named_in_policy(environ, bucket, info)
+        return bool(_rights(environ, bucket, private) or _folders(environ, bucket, private)) or _is_named_in_policy(
+            environ, bucket, info
+        )
 
 
 def _has_login(environ: Environ) -> bool:
@@ -176,15 +187,27 @@ def _probe(environ: Environ, method: str, path: str) -> Environ:
     return probe
 
 
-def _rights(environ: Environ, bucket: Bucket, info: ContainerInfo) -> list[str]:
-    """Returns the names of the rights that the caller has."""
+def _rights(environ: Environ, bucket: Bucket, info: ContainerInfo, prefix: str = "") -> list[str]:
+    """Returns the names of the rights that the caller has. Those on objects apply to all with the prefix."""
     name, account = bucket
 
     def is_allowed(method: str, end: str) -> bool:
-        request = Request(_probe(environ, method, f"/v1/{account}/{name}{end}"))
+        request = Request(_probe(environ, method, f"/v1/{account}/{name}{end.replace('*', f'{prefix}*')}"))
         return denial(request, info.read_acl if method == "GET" else info.write_acl, info) is None
 
     return [right for right, (method, end) in _RIGHTS.items() if is_allowed(method, end)]
+
+
+def _folders(environ: Environ, bucket: Bucket, info: ContainerInfo) -> list[str]:
+    """Returns the folders that the caller's identity policies name, and in which the caller has a right."""
+    principal = principal_of(environ)
+    if principal is None:
+        return []
+    start, user = f"{S3_ARN}{bucket[0]}/", principal.values.get("aws:username") or ("$",)
+    arns = (arn for each in principal.policy.statements if each.allows for arn in each.resources.patterns)
+    keys = (arn.removeprefix(start).replace("${aws:username}", user[0]) for arn in arns if arn.startswith(start))
+    named = sorted({match[0] for key in keys if (match := _LITERAL_FOLDER.match(key))})[:_FOLDERS_MAX]
+    return [folder for folder in named if set(_rights(environ, bucket, info, folder)) - {"list"}]
 
 
 def _is_owner(environ: Environ, account: str) -> bool:

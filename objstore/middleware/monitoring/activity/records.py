@@ -76,7 +76,7 @@ def record_of(
         request_id or "",
         api,
         action,
-        account,
+        account or notes.account,
         bucket[:_NAME_MAX],
         key[:_NAME_MAX],
         version_id[:_NAME_MAX],
@@ -97,6 +97,7 @@ def record_of(
         tuple(_item(each, notes.decisions) for each in notes.items) if notes.items else (),
         access_log and access_log._replace(by_acl=_allowed_by_acl(notes.decisions)),
         notes.counts_as,
+        notes.session,
     )
 
 
