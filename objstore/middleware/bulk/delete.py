@@ -53,7 +53,7 @@ class BulkDeleteLimits:
 class _TooMany(Exception):
     """The request exceeds a limit. The message is shown to the client."""
 
-    def __init__(self, message: str, status: HTTPStatus = HTTPStatus.BAD_REQUEST) -> None:
+    def __init__(self, message: str, status: int = HTTPStatus.BAD_REQUEST) -> None:
         super().__init__(message)
         self.status = status
 
