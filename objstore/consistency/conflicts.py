@@ -20,6 +20,7 @@ Each kind of write supplies its findings. They may send requests, so none is eva
     a version in Swift's format         ID_ATTEMPTS            object_access/store.py
     its link                            REREADS                object_layer/versions/commit.py
     a mark on an upload's record        CONTENTION_TIMEOUT_S   object_layer/upload_marks.py
+    a DELETE with legacy versioning     CONTENTION_TIMEOUT_S   object_layer/legacy.py
 
 A write that is computed from a read, such as a promotion or a pin, has only the last two rows. If it loses, it has had
 no effect, and its caller reads again.
@@ -32,7 +33,7 @@ from collections.abc import Callable
 from enum import Enum, auto
 
 ATTEMPTS = 5
-"""How many timestamps a write tries before it may count as overwritten. Other clients may write continuously."""
+"""How many timestamps a write tries, unless it has a time limit instead. Other clients may write continuously."""
 CONTENTION_TIMEOUT_S = 20.0
 """How long a write waits for competing writes. This exceeds the life of a failed proxy's promises."""
 ID_ATTEMPTS = 3

@@ -7,8 +7,8 @@ The copy is confirmed before the original is replaced or removed. If the copy fa
 the archive container is missing, with 413 if it is over its quota, and otherwise with 503. A manifest is copied as a
 manifest, so overwriting a dynamic large object loses nothing.
 
-If PUTs are concurrent, those that are overwritten may be missing from the archive. Only the object versioning API
-(versions/) gives every write its own name.
+With strong consistency, every write of the object is conditional, and replaces only the state that it has archived or
+chosen to discard. If another write comes first, a PUT archives that one too, and a DELETE starts again.
 
 The copy is made after the new body has been received and verified, so a refused or interrupted PUT leaves no copy.
 Removing the copy afterwards would be unsafe, because another PUT of the same name may rely on it.
@@ -25,12 +25,13 @@ from dataclasses import replace
 from urllib.parse import unquote
 
 from objstore.authz.check import policy_denial
+from objstore.consistency.conflicts import CONTENTION_TIMEOUT_S, ConflictOutcome, WriteAttempts
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED, ClientPath, text_of
 from objstore.core.quota import NO_QUOTA, QuotaAllowance, QuotaUsage
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
-from objstore.core.version_names import NULL, is_deleted, legacy_prefix
+from objstore.core.version_names import NULL, follow_up_timestamp, is_deleted, legacy_prefix
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import InfoService
@@ -39,11 +40,14 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import TEXT, Response, page, plain, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.contents import DeleteMarker, ExactCopy
-from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.order import AsNewVersion
+from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
+from objstore.object_access.order import AsNewVersion, Exactly
+from objstore.object_access.permissions import require
 from objstore.object_access.quota_usage import remaining_quota
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import (
+    Applied,
+    Conflicted,
     InDoubt,
     NameState,
     ObjectStore,
@@ -54,7 +58,7 @@ from objstore.object_access.store import (
     check_before_commit,
 )
 from objstore.object_access.subrequests import internal_environ, path_of
-from objstore.wire.object_read import CHANGED
+from objstore.object_access.terms import NO_TERMS, WriteTerms
 
 STACK, HISTORY = "stack", "history"
 _BRIEF_BYTES = 65536
@@ -86,19 +90,32 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes a PUT in a container with an archive. Raises OperationRefused or BadRequest, as delete() does."""
     archive, environ = _Archive(store, request), request.environ
     archive.prepare_upload()
+    kept: Timestamp | None = None
 
     def keep() -> None:
-        archive.add_current(archive.quota())
+        nonlocal kept
+        kept = archive.add_current(archive.quota())
+
+    def keep_successor() -> None:
+        """Runs after each read of the conditional write, the first of which precedes the body."""
+        if kept is not None and archive.has_changed(kept):
+            keep()
 
     check_before_commit(environ, keep)
+    if archive.is_strong:
+        request.add_terms(WriteTerms(keep_successor))
     return store.forward(environ)
 
 
 def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     archive = _Archive(store, request)
-    if archive.mode == HISTORY:
-        return archive.delete_with_marker()
-    return request.respond(plain(HTTPStatus.NO_CONTENT)) if archive.restore_last() else store.forward(request.environ)
+    attempts = WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=store.clock.monotonic)
+    while True:
+        response = archive.delete_with_marker() if archive.mode == HISTORY else archive.restore_last()
+        if response is not None:
+            return response
+        if attempts.decide() is not ConflictOutcome.RETRIED:
+            raise contended()
 
 
 class _Archive:
@@ -113,6 +130,9 @@ class _Archive:
             )
         request.authorize()
         self._store, self._environ, self._path = store, request.environ, request.path
+        self._request = request
+        self._infos: InfoService = request.environ[keys.INFO]
+        self.is_strong = self._infos.is_strong_for(request.info.policy_index)
         location, self.mode = location_of(request.info) or ("", STACK)
         self._container = container_named(location)
         self._prefix = legacy_prefix(request.path.obj or "")
@@ -156,40 +176,75 @@ class _Archive:
                     _check(self._store.write(self._environ, version, ExactCopy(found.response, is_new_object=True)))
         return found.changed
 
-    def delete_with_marker(self) -> SubResponse:
-        """Archives the object and a delete marker, and then executes the DELETE (history mode)."""
-        marker = self._add_marker(self.add_current())
-        deleted = self._store.delete_as_client(self._environ, None)
-        if keys.CONDITION in self._environ and not isinstance(deleted, InDoubt):
-            if CHANGED not in deleted.response.headers:
-                self._remove([marker])  # The condition has failed, so there is no tombstone.
-        return deleted.response
+    def has_changed(self, since: Timestamp) -> bool:
+        return self._store.head(self._environ, self._path).changed != since
 
-    def restore_last(self) -> bool:
-        """Replaces the current object with the previous version (stack mode). Returns False if there is none."""
+    def delete_with_marker(self) -> SubResponse | None:
+        """Archives the object and a delete marker, and then executes the DELETE (history mode).
+
+        Returns None if another write has come first.
+        """
+        changed = self.add_current()
+        marker, at = self._add_marker(changed)
+        deleted = self._replace(changed, None)
+        if not isinstance(deleted, Applied | InDoubt):
+            # The copy of a version that happens to have the marker's name is later than this tombstone.
+            self._store.delete(self._environ, marker, Exactly(follow_up_timestamp(at)))
+        return None if deleted is None else deleted.response
+
+    def restore_last(self) -> SubResponse | None:
+        """Replaces the current object with the previous version, or deletes it if there is none (stack mode).
+
+        Returns None if another write has come first.
+        """
         current = self._store.head(self._environ, self._path)
-        own_times = {_time_of(current), current.headers.get(_RESTORED, "")} if current.is_there else set()
-        skipped = []
+        own_time, source = (_time_of(current), current.headers.get(_RESTORED)) if current.is_there else (None, None)
+        skipped = []  # A PUT may rely on the copy of the current object until that has been replaced.
         for row in self._rows():
             version, time = self._name(row["name"]), row["name"].rpartition("/")[2]
-            # Skip delete markers from history mode and copies of the current object. Neither is a previous version.
-            if is_deleted(str(row.get("content_type", ""))) or time in own_times:
+            if time == source:  # The next DELETE could not tell that this version has been restored.
+                self._remove([version])
+            elif time == own_time or is_deleted(str(row.get("content_type", ""))):
                 skipped.append(version)
-                continue
-            self._check_policy(version)
-            found = self._store.open(self._environ, version)
-            if not found.is_there:
-                continue  # The listing is stale.
-            with closing(found.response):
-                copy = ExactCopy(found.response, is_new_object=True, headers={_RESTORED: time})
-                if not isinstance(self._store.write(self._environ, self._path, copy), Written):
-                    raise StoreUnavailable("The previous version could not be restored.")
-            self._remove([version, *skipped])
-            return True
-        self._remove(skipped)
-        return False
+            else:
+                self._check_policy(version)
+                if (found := self._store.open(self._environ, version)).is_there:  # The listing may be stale.
+                    return self._restore(current, found, time, [version, *skipped])
+        deleted = self._replace(current.changed, None)
+        if isinstance(deleted, Applied):
+            self._remove(skipped)
+        return None if deleted is None else deleted.response
 
-    def _add_marker(self, after: Timestamp) -> ClientPath:
+    def _restore(self, current: NameState, found: NameState, time: str, used: list[ClientPath]) -> SubResponse | None:
+        with closing(found.response):
+            if (condition := self._environ.get(keys.CONDITION)) is not None:
+                require(condition())  # The copy replaces only a state that was read before this.
+            copy = ExactCopy(found.response, is_new_object=True, headers={_RESTORED: time})
+            restored = self._replace(current.changed, copy)
+        if restored is None:
+            return None
+        if not isinstance(restored, Written):
+            raise StoreUnavailable("The previous version could not be restored.")
+        self._remove(used)
+        return self._request.respond(plain(HTTPStatus.NO_CONTENT))
+
+    def _replace(self, changed: Timestamp, copy: ExactCopy | None) -> WriteResult | None:
+        """Stores a copy as the object, or executes the client's DELETE. Returns None if the object has changed."""
+        is_overtaken = False
+
+        def check() -> None:
+            nonlocal is_overtaken
+            if is_overtaken := self.has_changed(changed):
+                raise OperationRefused(page(HTTPStatus.CONFLICT))
+
+        terms = WriteTerms(check) if self.is_strong else NO_TERMS
+        if copy is None:
+            result = self._store.delete_as_client(terms.apply(dict(self._environ)), None)
+        else:
+            result = self._store.write(self._environ, self._path, copy, terms=terms)
+        return None if is_overtaken and isinstance(result, Conflicted) else result
+
+    def _add_marker(self, after: Timestamp) -> tuple[ClientPath, Timestamp]:
         """Stores a delete marker under a name that no other request shares, because this one may remove it again."""
         for _ in range(_MARKER_ATTEMPTS):
             after = self._store.first_time_after(after)
@@ -197,7 +252,7 @@ class _Archive:
             result = self._store.write(self._environ, marker, DeleteMarker(), AsNewVersion(after))
             if not isinstance(result, Overtaken):
                 _check(result)
-                return marker
+                return marker, after
         raise StoreUnavailable("Other requests are deleting the object concurrently.")
 
     def _is_copied(self, current: NameState, version: ClientPath) -> bool:
@@ -224,8 +279,7 @@ class _Archive:
                 raise OperationRefused(denied)
 
     def _info(self, container: str, *, fresh: bool = False) -> ContainerInfo:
-        infos: InfoService = self._environ[keys.INFO]
-        return infos.container(self._environ, self._path.account or "", container, fresh=fresh)
+        return self._infos.container(self._environ, self._path.account or "", container, fresh=fresh)
 
     def _name(self, obj: str) -> ClientPath:
         if self._container is None:
