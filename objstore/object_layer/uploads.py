@@ -441,17 +441,20 @@ class StoredUpload:
         """Stores the object with put(), and deletes the upload's record and unused parts.
 
         After a crash between these steps, the client completes the upload again. The mark and the commit marker stay
-        after a failure that may have stored the object.
+        after a failure that may have stored the object. If another completion has stored one, this one is refused with
+        NoSuchUpload, and the caller must call has_ended().
 
         record: The headers of the completion record. A native upload has none.
         unused: The parts that the object does not have. They stay if another completion may have chosen them.
         chosen: The parts that it has. The completion is refused with PartReplaced if one of them may be replaced.
         """
         is_native, mark = self.is_native, CompletionMark(self._store, self._at(self.name), self._record)
-        own_marker, has_passed = ZERO, False
+        own_marker, has_passed, is_exclusive = ZERO, False, self._is_exclusive
 
         def prepare(found: Mapping[str, str]) -> None:
             nonlocal own_marker
+            if is_exclusive and COMMITTING in found:
+                self._check_incomplete()
             if REPLACED in found or COMMITTING in found:  # The mark of release 0.5 erases the announcements.
                 self._check_chosen(chosen, found)
             if COMMITTING in found:
@@ -472,8 +475,15 @@ class StoredUpload:
             )
             has_passed = True
 
+        def check_again() -> None:
+            """Runs after each read of the conditional write. check_commit() follows the first."""
+            if has_passed:
+                self._check_incomplete()
+
         self._uploads.prepare()
         self._request.before_commit(check_commit)
+        if is_exclusive:
+            self._request.add_terms(WriteTerms(check_again))
         began_s, response = self._store.clock.monotonic(), put()
         if not response.is_success:
             with suppress(OperationRefused):
@@ -500,6 +510,31 @@ class StoredUpload:
             if isinstance(self._store.delete(marker, Exactly(follow_up_timestamp(own_marker))), InDoubt):
                 raise StoreUnavailable(NOT_STORED)
         return response
+
+    @property
+    def _is_exclusive(self) -> bool:
+        """Whether only one completion stores an object. A version in Swift's format precedes its write's condition."""
+        return self.is_native and (self._request.info.has_entries or not self._request.has_versions)
+
+    def _check_incomplete(self) -> None:
+        """Raises if the upload has an object or has ended. An object can be deleted, so the record is read last."""
+        if self.owner() is not None:
+            raise self._missing()
+        self._record()
+
+    def has_ended(self) -> bool:
+        """Returns whether the upload is over. It ends one whose completion has stored the object and got no further."""
+        if (record := self.open_record()) is None:
+            return True
+        if not (self._is_exclusive and COMMITTING in record) or (owner := next(self._objects(""), None)) is None:
+            return False
+        # That completion may not have listed the object either.
+        name, found = owner[0], self._store.head(owner[0])
+        if found.is_there and isinstance(self._store.detached().touch(name, found, renews_row=True), InDoubt):
+            raise StoreUnavailable(NOT_STORED)
+        self._uploads.records.note(self._at(self.name), None)
+        self.delete([self.name])
+        return True
 
     def _check_chosen(self, chosen: Sequence[UploadedPart], record: Mapping[str, str]) -> None:
         """Raises if one of these parts has been replaced, or if the record lets a request replace it."""

@@ -9,7 +9,7 @@ Each race has its own key and upload, and is of one of two kinds:
   kind, because the parts of the others are not written conditionally (decision 85).
 
 Any step may be refused. But an acknowledged object must stay readable with the bytes that its completion chose, and so
-must any other object that a client can find. Without versioning, one completion may replace another's object.
+must any other object that a client can find. Only one completion of a native upload stores an object.
 """
 
 from __future__ import annotations
@@ -138,6 +138,8 @@ class UploadRace:
     def problems(self, proxy: Proxy, *, may_fail: bool) -> Iterator[str]:
         """Reads the objects of the upload. may_fail: Whether faults excuse a 5xx status or a missing response."""
         yield from (f"a completion has reported another's object: {self.path}: {each}" for each in self.misreported)
+        if is_native_id(self._target.rpartition("=")[2]) and len(set(self.acknowledged)) > 1:
+            yield f"several completions have stored an object: {self.path}: {self.acknowledged}"
         for target, etag in self._targets(proxy):
             answer = self.requests.send(proxy, "GET", target)
             status = 500 if answer is None else answer.status

@@ -114,7 +114,7 @@ UploadPart                                 12            12         12         1
 UploadPart, 5 MiB                          15            15         15         22             22          22
 ListParts                                   4             4          4          5              5           5
 ListMultipartUploads                        5             5          5          5              5           5
-CompleteMultipartUpload, 3 parts           23            23         23         31             31          31
+CompleteMultipartUpload, 3 parts           30            30         30         38             38          38
 GetObject, 3 parts                          8             8          8         12             12          12
 GetObject, range of a part                  4             4          4          6              6           6
 HeadObject, 3 parts                         2             2          2          3              3           3

@@ -5,7 +5,8 @@ servers are queried if the row disagrees with the client or the part was replace
 PARTS_PER_MANIFEST parts gets nested manifests of that many parts each. A range request then reads two short manifests,
 however many parts there are.
 
-A client that completes a finished upload with the same list gets the original result.
+A client that completes a finished upload with the same list gets the original result. So does the loser of two
+concurrent completions.
 """
 
 from __future__ import annotations
@@ -98,7 +99,7 @@ def _complete_or_replay(call: S3Call, upload_id: str, requested: Sequence[Reques
             is_refusal = error.status < HTTPStatus.INTERNAL_SERVER_ERROR
             if not is_refusal and call.info(call.account, call.bucket, fresh=True).status == HTTPStatus.NOT_FOUND:
                 raise S3Error("NoSuchBucket", fields={"BucketName": call.bucket}) from None
-            if error.code != "NoSuchUpload" and not (is_refusal and upload.open_record() is None):
+            if not (is_refusal and upload.has_ended()) and error.code != "NoSuchUpload":
                 raise
         is_valid = all(_is_md5(part.etag) for part in requested)
         record = upload.completion_record(_etag(requested)) if is_valid else None

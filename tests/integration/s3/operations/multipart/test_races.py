@@ -13,7 +13,7 @@ import pytest
 
 from objstore.account.passes.uploads import AccountUploadReaper, ReapUploads
 from objstore.core.entries import ENTRIES_FORMAT
-from objstore.core.uploads import hidden_container, parts_prefix, swift_upload_container
+from objstore.core.uploads import hidden_container, is_native_id, parts_prefix, swift_upload_container
 from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION
 from objstore.http.wsgi.hooks import OverwriteCondition
 from objstore.http.wsgi.internal_client import InternalClient
@@ -69,6 +69,8 @@ class Race:
             self.container = hidden_container(self.bucket)
         assert [self.put(first, *part).status for part in BODIES.items()] == [200] * 4
         self.contents = {}
+        self.loser_status = 404 if is_native_id(self.id) else 200
+        """The status of a completion that another has overtaken with a different list."""
 
     def put(self, s3, number=2, body=NEW):
         return s3.request("PUT", self.path, f"partNumber={number}&uploadId={self.id}", body=body)
@@ -186,10 +188,30 @@ def each_upload(test):
 def test_a_completion_keeps_the_parts_that_another_has_chosen(new_race, kind, is_swifts, is_overtaken):
     race = new_race(kind, is_swifts)
     stalled = [Stalled(race.first, race.complete), Stalled(race.second, race.complete_other)]
-    for each in reversed(stalled) if is_overtaken else stalled:
-        assert each.finish().status == 200
+    for each, status in zip(reversed(stalled) if is_overtaken else stalled, (200, race.loser_status), strict=True):
+        assert each.finish().status == status
         count = race.check()
-    assert count == (1 if kind == "plain" else 2)
+    assert count == (1 if kind == "plain" or is_native_id(race.id) else 2)
+
+
+@pytest.mark.parametrize("is_overtaken", [True, pytest.param(False, marks=pytest.mark.long)])
+def test_the_loser_of_two_equal_completions_gets_the_result_of_the_winner(native_race, is_overtaken):
+    race = native_race
+    stalled = [Stalled(s3, race.complete) for s3 in (race.first, race.second)]
+    replies = [each.finish() for each in (reversed(stalled) if is_overtaken else stalled)]
+    assert [each.headers["x-amz-version-id"] for each in replies] == race.versions() * 2
+    assert (replies[0].body, race.check()) == (replies[1].body, 1)
+
+
+@pytest.mark.parametrize("headers", [{}, pytest.param({"if-none-match": "*"}, marks=pytest.mark.long)])
+def test_a_retry_lists_and_reports_the_object_of_an_interrupted_completion(native_race, headers):
+    race = native_race
+    race.first.swift.faults.append(fails("DELETE", "\0open\0"))
+    assert race.complete(race.first).status == 503
+    body = wanted({number: md5(BODIES[number]) for number in ONE})
+    retry = race.second.request("POST", race.path, f"uploadId={race.id}", headers, body)
+    assert ([retry.headers["x-amz-version-id"]], race.check()) == (race.versions(), 1)
+    assert race.second("GET", race.bucket, query={"uploads": ""}).texts("UploadId") == []
 
 
 @pytest.mark.parametrize("is_swifts", [False, pytest.param(True, marks=pytest.mark.long)])
@@ -197,8 +219,8 @@ def test_a_completion_keeps_the_parts_that_another_has_chosen(new_race, kind, is
 def test_completions_do_not_overwrite_the_nested_manifests_of_one_another(new_race, is_swifts):
     race = new_race("versioned", is_swifts)
     stalled = Stalled(race.first, race.complete)
-    assert (race.complete_other(race.second).status, stalled.finish().status) == (200, 200)
-    assert race.check() == 2
+    assert (race.complete_other(race.second).status, stalled.finish().status) == (200, race.loser_status)
+    assert race.check() == (1 if is_native_id(race.id) else 2)
 
 
 @pytest.mark.long
@@ -214,6 +236,7 @@ def test_a_completion_without_a_race_deletes_the_unused_parts_at_once(new_race, 
 
 
 @pytest.mark.long
+@pytest.mark.swift_format
 @pytest.mark.parametrize("index", [0, 1])
 def test_the_deletion_of_one_version_keeps_the_parts_of_the_other(new_race, index):
     race = new_race("versioned")
@@ -228,6 +251,7 @@ def test_the_deletion_of_one_version_keeps_the_parts_of_the_other(new_race, inde
 
 
 @pytest.mark.long
+@pytest.mark.swift_format
 @pytest.mark.parametrize("is_swifts", [False, True])
 @pytest.mark.parametrize("index", [0, 1])
 def test_long_after_a_race_the_parts_go_with_the_last_version(new_race, monkeypatch, index, is_swifts):
@@ -249,13 +273,13 @@ def reap(race):
 
 @pytest.mark.long
 @pytest.mark.parametrize("slow", [0, 1], ids=["the first", "the retry"])
-def test_a_stalled_completion_outlasts_the_object_of_another(new_race, slow):
+def test_a_stalled_completion_stores_no_broken_object_after_that_of_another_is_deleted(new_race, slow):
     race = new_race()
     stalled = [Stalled(s3, race.complete) for s3 in (race.first, race.second)]
     assert stalled[1 - slow].finish().status == 200
     assert race.second("DELETE", race.bucket, "k").status == 204
     list(race.queued())
-    assert (stalled[slow].finish().status, race.check()) == (200, 1)
+    assert (stalled[slow].finish().status, race.check()) == ((404, 0) if is_native_id(race.id) else (200, 1))
 
 
 def test_a_repeated_completion_with_another_list_is_refused(new_race):
@@ -284,7 +308,7 @@ def test_a_refused_completion_leaves_the_mark_of_another(new_race):
     refused, other = Stalled(race.first, race.complete), Stalled(race.second, race.complete_other)
     assert refused.finish(412).code == "PreconditionFailed"
     assert race.put(race.first, 3).code == "OperationAborted"
-    assert (race.complete(race.first).status, other.finish().status, race.check()) == (200, 200, 1)
+    assert (race.complete(race.first).status, other.finish().status, race.check()) == (200, race.loser_status, 1)
 
 
 @pytest.mark.long
@@ -430,7 +454,8 @@ def test_marks_are_confirmed_by_a_read_while_the_replicas_are_not_in_sync(new_ra
     assert alone.put(alone.second, 3).status == alone.complete(alone.first).status == 200
     assert (alone.numbers(), alone.check()) == (ONE, 1)
     stalled = Stalled(race.first, race.complete)
-    assert (race.complete_other(race.second).status, stalled.finish().status, race.check()) == (200, 200, 1)
+    assert race.complete_other(race.second).status == 200
+    assert (stalled.finish().status, race.check()) == (race.loser_status, 1)
 
 
 # Two uploads of one part
