@@ -8,12 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache, lru_cache, partial
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 from objstore.authz.removal import is_guarded
 from objstore.consistency.conflicts import (
-    ATTEMPTS,
     CONTENTION_TIMEOUT_S,
     ConflictOutcome,
     WriteAttempts,
@@ -274,14 +273,11 @@ class ObjectChanges:
 
         def resolve(conflict: WriteConflict) -> WriteOutcome | None:
             nonlocal is_ordered, started_s
-            attempt, stamp, written, retry_at = conflict
+            _, stamp, written, retry_at = conflict
             if not is_done_by_quorum(written, method) and (blocked := key_promise_refusal(written)) is not None:
                 return blocked
-            may_yield = is_ordered and attempt >= ATTEMPTS and method == "PUT"
-            overwritten = cache(partial(self._superseded, change, stamp, written))
             match attempts.decide(
                 stands=partial(is_done_by_quorum, written, method),
-                is_superseded=lambda: may_yield and overwritten() is not None,
                 may_be_read=lambda: not self.is_withdrawn(change, stamp, written),
                 has_fixed_time=change.is_tentative,
             ):
@@ -292,8 +288,6 @@ class ObjectChanges:
                         if again is not None and is_success(again.status)
                         else Sent(stamp, written)
                     )
-                case ConflictOutcome.SUPERSEDED:
-                    return overwritten()
                 case ConflictOutcome.IN_DOUBT:
                     # A conditional write may have missed this one. Only a POST cannot have changed its condition.
                     return self.unabortable_outcome(change, stamp, written, is_ordered=is_ordered and method == "POST")

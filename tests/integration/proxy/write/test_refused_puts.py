@@ -23,10 +23,10 @@ def proxy(request, tmp_path, monkeypatch):
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize(("method", "expected"), [("POST", (201, b"new")), ("PUT", (202, b""))])
-def test_a_small_put_that_meets_later_writes_again_is_overwritten_only_by_a_body(proxy, monkeypatch, method, expected):
+@pytest.mark.parametrize("method", ["POST", "PUT"])
+def test_a_small_put_that_keeps_meeting_later_writes_follows_them_all(proxy, monkeypatch, method):
     began, is_withdrawn = proxy.app._services.clock.now(), object_change.ObjectChanges.is_withdrawn
-    rivals = [Timestamp.from_seconds(began.seconds + 3600 * hours) for hours in (2, 1)]
+    rivals = [Timestamp.from_seconds(began.seconds + 3600 * hours) for hours in range(7, 0, -1)]
 
     def write_rival():
         if rivals:
@@ -38,9 +38,8 @@ def test_a_small_put_that_meets_later_writes_again_is_overwritten_only_by_a_body
         return result
 
     write_rival()
-    monkeypatch.setattr(object_change, "ATTEMPTS", 2)
     monkeypatch.setattr(object_change.ObjectChanges, "is_withdrawn", overtaken)
-    assert (proxy.put(PATH, body=b"new").status, proxy.get(PATH).body) == expected
+    assert (proxy.put(PATH, body=b"new").status, proxy.get(PATH).body) == (201, b"new")
 
 
 def test_a_put_with_its_own_timestamp_is_not_lost_to_a_promise_whose_write_never_arrives(proxy):
