@@ -17,12 +17,14 @@ Strong consistency adds:
     > X-Container-Sysmeta-Closed: yes              POST: a proxy is about to delete the container
                                                      (proxy/consistency/container_deletion.py); empty reopens it
     > X-Backend-Objstore-If-Empty: yes             with it: a container with objects stays open
+    > X-Objstore-Closed-At                         DELETE: the timestamp with which its proxy has closed the container
     > X-Backend-Objstore-Final: yes                the timestamp follows all acknowledged changes and will not change
 
     < PUT: 202 after a later DELETE; DELETE: 204 after a later PUT. The later change was concurrent and follows this one
     < X-Objstore-Closed-At                         the timestamp of that item, if the container is closed after a POST
                                                      or was closed before a DELETE. A POST also gets X-Objstore-Latest
                                                      (consistency/times.py).
+    < X-Objstore-Reopened: yes                     with 409: the container was reopened after a DELETE's Closed-At
     < PUT, DELETE: X-Objstore-Listed (update_targets.py), and no 404 for a missing account
 
 A row or a shard range creates its container if that is in a system account, or if the request has
@@ -50,6 +52,7 @@ CLOSED_ITEM = "X-Container-Sysmeta-Closed"
 CLOSED, OPEN = (CLOSED_ITEM, "yes"), (CLOSED_ITEM, "")
 IF_EMPTY = ("X-Backend-Objstore-If-Empty", "yes")
 CLOSED_AT = "x-objstore-closed-at"
+REOPENED = "x-objstore-reopened"
 ABANDONED_S = 60.0
 """The time within which a proxy rolls back the object that it has stored in a deleted container. An object that remains
 restores the container, unless the deletion is confirmed."""

@@ -22,6 +22,7 @@
     python -m tests.sim --mix shards --seeds 1..10     the same while listings are split and merged (shards.py)
     python -m tests.sim --mix locks --faults 3         no locked version is lost, although clocks are ahead (locks.py)
     python -m tests.sim --mix events --seeds 1..40     every acknowledged change reaches its target (events.py)
+    python -m tests.sim --mix overtaken-put --seed 1   one of the directed races of directed.py
     python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)
     python -m tests.sim --format 4 --mix versions      the packed engine, with Swift's format of versions
     python -m tests.sim --engine files --consistency available       a cluster like Swift's

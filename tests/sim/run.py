@@ -24,6 +24,7 @@ from tests.sim.bucket_changes import MOVES, SPLITS
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script, swaps
+from tests.sim.directed import RACES, DirectedRace
 from tests.sim.disk import SimFs
 from tests.sim.events import EventScenario
 from tests.sim.faults import Faults
@@ -58,7 +59,7 @@ JUDGED = {
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = (
     "plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", "versions",
-    "snapshots", "blackout", "sites", *JUDGED, *SCENARIOS,
+    "snapshots", "blackout", "sites", *JUDGED, *SCENARIOS, *RACES,
 )  # fmt: skip
 ERASURE_MIXES = (
     "plain",
@@ -69,6 +70,7 @@ ERASURE_MIXES = (
     "sites",
     *(mix for mix in JUDGED if mix != "growth"),
     *SCENARIOS,
+    *RACES,
 )
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
 AVAILABLE_MIXES = ("plain", "deep", "accounts", "rsync", "policies", "lifecycle")
@@ -76,7 +78,7 @@ AVAILABLE_MIXES = ("plain", "deep", "accounts", "rsync", "policies", "lifecycle"
 _SCENARIOS_WITH_HISTORY = {"buckets": buckets.BucketMoves, "classes": classes.ClassChanges, "shards": shards.Sharding}
 _CHANGES = {moving.script: moving.Change, growing.script: growing.Growth, power.script: power.PowerGrowth}
 """The change of the rings that accompanies a script."""
-_DIRECTED = ("lost-write", "blackout", *SCENARIOS)
+_DIRECTED = ("lost-write", "blackout", *SCENARIOS, *RACES)
 """The mixes that end in a damaged state on purpose."""
 _HEALED = ("plain", "deep", "accounts", "rsync", "buckets", "shards")
 """The mixes that run the daemons until the cluster has healed."""
@@ -186,6 +188,9 @@ def run_seed(
         elif mix in SCENARIOS:
             start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
             outcome.problems += SCENARIOS[mix](FragmentScenario(world))
+        elif mix in RACES:
+            start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
+            outcome.problems += RACES[mix](DirectedRace(world))
         elif mix == "sites":
             _report_rarely()
             start = partial(start_strong, has_moves=False)

@@ -72,6 +72,12 @@ class S3Requests:
             lambda site: site.swift("main:operator", method, f"/{bucket}", query=query),
         )
 
+    def send_swift(self, proxy: Proxy, method: str, path: str, **headers: str) -> Answer | None:
+        """Sends a request of the buckets' owner through the Swift API."""
+        return self._run(
+            proxy, f"Swift {method} {path}", lambda site: site.swift("main:owner", method, path, **headers)
+        )
+
     def _run(self, proxy: Proxy, text: str, request: Callable[[both_apis.Site], Answer]) -> Answer | None:
         if self._sites.get(proxy.name, (None,))[0] is not proxy.app:
             self._sites[proxy.name] = proxy.app, both_apis.Site(proxy, _USERS, min_segment_size="1")

@@ -84,6 +84,7 @@ FOUND = {
 """The seeds that found a bug with LIKE_SWIFT, and the bug that each found."""
 
 
+DIRECTED_RACES = ("two-completions", "overtaken-put", "posted-put", "stalled-deletion", "abandoned-put")
 READS = ("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "databases-lost", "objects-lost", "2")
 """The faults under which no response may miss an acknowledged write."""
 PROMISE_CAUGHT_BY = {
@@ -230,6 +231,13 @@ def test_strong_consistency_holds_in_the_older_formats(mix, faults, options):
 @pytest.mark.parametrize("engine", ["files", "packed"])
 def test_a_drive_that_has_lost_a_write_is_not_trusted(engine):
     assert "12 seeds, 0 failed" in passes("--engine", engine, "--mix", "lost-write", "--seeds", "1..12")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2")], ids=["replicas", "fragments"])
+@pytest.mark.parametrize("mix", DIRECTED_RACES)
+def test_a_request_that_is_overtaken_keeps_the_order(mix, options):
+    seeds_pass(1, 2, "--mix", mix, *options)
 
 
 @pytest.mark.long

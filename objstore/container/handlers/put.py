@@ -25,6 +25,7 @@ from objstore.wire.container_change import (
     CLOSED_ITEM,
     IF_EMPTY,
     POLICY_DEFAULT,
+    REOPENED,
     is_confirmed,
     is_final,
     keeps_timestamp,
@@ -98,12 +99,14 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
     nodes = account_nodes(request)
     broker = service.broker(path)
     try:
-        is_checked = request.header(SHARD_GENERATION) is not None
-        result = broker.delete(timestamp, is_final=is_final(request.header), is_checked=is_checked)
+        is_checked, since = request.header(SHARD_GENERATION) is not None, request.header(CLOSED_AT) or ""
+        result = broker.delete(timestamp, is_final=is_final(request.header), is_checked=is_checked, closed_since=since)
     except NotFound:
         return _reported(request, plain(HTTPStatus.NOT_FOUND, NO_CONTAINER), ())
     if not result.is_empty:
         return plain(HTTPStatus.CONFLICT, "The container is not empty")
+    if result.is_reopened:
+        return plain(HTTPStatus.CONFLICT, "The container has been reopened", {REOPENED: "yes"})
     if not (result.is_deleted or is_final(request.header)):
         return plain(
             HTTPStatus.CONFLICT,

@@ -239,12 +239,14 @@ class DeleteResult:
     existed: The container was live before the request.
     is_deleted: The container is not live now.
     closed_at: The result of closed_at() before the request.
+    is_reopened: The container is kept, because it has been reopened since the caller closed it.
     """
 
     info: ContainerStat
     existed: bool
     is_empty: bool
     closed_at: str = ""
+    is_reopened: bool = False
 
     @property
     def is_deleted(self) -> bool:
@@ -508,7 +510,9 @@ class ContainerBroker:
 
         return self._change(change)
 
-    def delete(self, timestamp: Timestamp, *, is_final: bool = False, is_checked: bool = False) -> DeleteResult:
+    def delete(
+        self, timestamp: Timestamp, *, is_final: bool = False, is_checked: bool = False, closed_since: str = ""
+    ) -> DeleteResult:
         """Deletes an empty container. The result shows if it was kept because it has objects or a newer PUT.
 
         A DELETE that confirms an earlier one (wire/container_change.py) ignores the rows that have arrived since.
@@ -516,6 +520,7 @@ class ContainerBroker:
         is_final: A newer PUT counts as having created the container again, so metadata older than the deletion is
         removed.
         is_checked: The caller has found the listed databases empty, so the counts of the shards are outdated.
+        closed_since: The timestamp with which the caller has closed the container.
         """
         needs_no_check = is_checked or is_confirmed(timestamp.internal)
         retiring = [] if needs_no_check else self.database.files(builds=False)[:-1]
@@ -526,6 +531,8 @@ class ContainerBroker:
             existed = not before.is_deleted
             if not needs_no_check and (not is_retiring_empty or _has_objects(connection, before)):
                 return DeleteResult(before, existed, is_empty=False), []
+            if closed_since and not before.was_deleted and _reopened_at(before) > closed_since:
+                return DeleteResult(before, existed, is_empty=True, is_reopened=True), []
             (_delete_finally if is_final else mark_deleted)(connection, before, timestamp)
             after = read_info(connection)
             result = DeleteResult(after.with_counts(0, 0, 0) if is_checked else after, existed, True, closed_at(before))
@@ -638,6 +645,11 @@ def closed_at(info: ContainerStat) -> str:
     """Returns the timestamp with which a container has been closed for its deletion, or "" if it is open."""
     value, timestamp = meta.parse(info.metadata).get(CLOSED_ITEM, ("", ""))
     return timestamp if value else ""
+
+
+def _reopened_at(info: ContainerStat) -> str:
+    value, timestamp = meta.parse(info.metadata).get(CLOSED_ITEM, ("", ""))
+    return "" if value else timestamp
 
 
 def with_last_report(info: ContainerStat, path: str | None) -> ContainerStat:

@@ -3,7 +3,8 @@
     close     The proxy marks the container as closed in its metadata. Object PUTs now wait for the outcome.
     check     When all leases have expired, the proxy counts the objects. If there are any, it reopens the container.
     delete    The decision is now final. A PUT that began before the container was closed checks the container
-              again after storing its object, finds it deleted, and is rolled back.
+              again after storing its object, finds it deleted, and is rolled back. A replica that another request has
+              reopened refuses the DELETE, because it may have admitted PUTs. The proxy then closes it again.
     confirm   When a quorum has the deletion and no object, the proxy repeats the DELETE with a mark. The row of a
               failed PUT that arrives later cannot revive the container (container/passes/update/late_objects.py).
 
@@ -13,6 +14,8 @@ open since the check. The proxy then confirms the deletion without another read.
 No PUT into a deleted container is therefore acknowledged, and no object is lost with its container. The proxy that
 closes a container finishes within CLOSED_S. A request that has waited longer assumes that this proxy has failed, and
 reopens the container. The rows of shards count as their root's (proxy/shards/deletion.py).
+
+A deleted container is not created again while it has the rows of late objects, because it would inherit them.
 """
 
 from __future__ import annotations
@@ -41,13 +44,24 @@ from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
 from objstore.wire.consistency.lease import LEASED
 from objstore.wire.consistency.times import LATEST, timestamp_in
-from objstore.wire.container_change import CLOSED, CLOSED_AT, IF_EMPTY, OF_METADATA, OPEN, confirmed
-from objstore.wire.container_info import SHARD_GENERATION, settings
+from objstore.wire.container_change import (
+    CLOSED,
+    CLOSED_AT,
+    IF_EMPTY,
+    OF_METADATA,
+    OPEN,
+    REOPENED,
+    confirmed,
+    is_confirmed,
+)
+from objstore.wire.container_info import HAS_ROWS, SHARD_GENERATION, deleted_at, settings
 
 CLOSED_S = 5.0
 """The longest time between closing a container and the request that deletes it."""
 OUTCOME_TIMEOUT_S = 8.0
 """How long other requests wait for the outcome."""
+_LATE_OBJECTS_S = 3600.0
+"""How long after a deletion late objects keep the name from being used. Rows that outlast this may stem from damage."""
 _POLL_INTERVAL_S = 0.05
 _PAUSES_S = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 1.6, 1.6)
 """The pause before each attempt, while late PUTs are rolled back. Their proxy may be waiting for a slow server."""
@@ -58,11 +72,13 @@ class _Closed(NamedTuple):
 
     date: The timestamp for its deletion.
     since: The timestamp with which all of its replicas are closed, or "" if that is not known.
+    latest: The latest timestamp with which this request has closed a replica.
     """
 
     info: ContainerInfo
     date: DatabaseTimestamp
     since: str
+    latest: str
 
 
 class ContainerDeletions:
@@ -78,12 +94,15 @@ class ContainerDeletions:
         The listing is updated even if the container is already gone, because the request that deleted it may have
         failed with 503.
         """
-        closed = self._close(request, account, container)
-        response, is_listed = (
-            (closed, False)
-            if isinstance(closed, Response)
-            else self._delete(request, account, container, headers, closed)
-        )
+        response, is_listed = failure(HTTPStatus.SERVICE_UNAVAILABLE), False
+        for _ in range(ATTEMPTS):
+            closed = self._close(request, account, container)
+            if isinstance(closed, Response):
+                response = closed
+                break
+            if (ended := self._delete(request, account, container, headers, closed)) is not None:
+                response, is_listed = ended
+                break
         is_gone = response.status in (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_FOUND)
         if is_gone and not (is_listed or self._writes.bring_row(request, account, container)):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
@@ -91,9 +110,10 @@ class ContainerDeletions:
 
     def _delete(
         self, request: Request, account: str, container: str, headers: Headers, closed: _Closed
-    ) -> tuple[Response, bool]:
-        """Returns the response, and whether the account's listing already reflects it."""
-        before, date, since = closed
+    ) -> tuple[Response, bool] | None:
+        """Returns the response and whether the account's listing reflects it, or None after a reopening."""
+        before, date, since, latest = closed
+        headers = [*headers, (title(CLOSED_AT), latest)]
         if before.shard_generation:
             headers = [*headers, (title(SHARD_GENERATION), before.shard_generation)]
         is_begun = is_done = False
@@ -105,6 +125,8 @@ class ContainerDeletions:
             # A replica that has not responded may still apply a DELETE that the others have refused.
             is_begun = is_begun or (write.status == HTTPStatus.CONFLICT and bool(write.replicas.unanswered))
             if not is_begun:
+                if any(REOPENED in reply.headers for reply in write.replies):
+                    return None
                 self._open(request, account, container)
                 return write_response(write), False
             if since and date.is_final and not before.is_sharded and _closed_since(write) == since:
@@ -125,6 +147,17 @@ class ContainerDeletions:
         undone = self._writes.send(request, "PUT", account, container, [*settings(before), OPEN], undoing)
         is_back = is_success(undone.status) and self._writes.bring_row(request, account, container)
         return failure(HTTPStatus.CONFLICT if is_back else HTTPStatus.SERVICE_UNAVAILABLE), False
+
+    def has_late_objects(self, request: Request, account: str, container: str) -> bool:
+        """Returns whether a deleted container still lists objects, after a wait for their proxies to roll them back."""
+        for pause_s in _PAUSES_S:
+            green.sleep(pause_s)
+            _, headers = self._infos.container_head(request.environ, account, container)
+            deleted, now = deleted_at(headers), self._infos.services.clock.now()
+            is_recent = abs(now.seconds - deleted.seconds) < _LATE_OBJECTS_S
+            if not (HAS_ROWS in headers and is_confirmed(deleted.internal) and is_recent):
+                return False
+        return True
 
     def wait_for_info(self, request: Request, account: str, container: str) -> ContainerInfo:
         """Returns the container's info for an object PUT, waiting while the container is closed."""
@@ -172,7 +205,8 @@ class ContainerDeletions:
         if not if_empty and (refused := _refusal(self._inspect(request, account, container))) is not None:
             return refused
         closed = self._close_and_check(request, account, container, if_empty=if_empty)
-        if isinstance(closed, Response):
+        # Reopening a deleted container would only make a replica refuse a DELETE that is still on its way.
+        if isinstance(closed, Response) and closed.status != HTTPStatus.NOT_FOUND:
             self._open(request, account, container)
         return closed
 
@@ -201,7 +235,7 @@ class ContainerDeletions:
             )
             # Otherwise a concurrent deletion has reopened the container, or it has been created again.
             if info.is_closed and not was_refused:
-                return _Closed(info, date, since)
+                return _Closed(info, date, since, max(reply.headers.get(CLOSED_AT, "") for reply in write.replies))
             if_empty = False
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 

@@ -20,7 +20,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, REMOTE_USER, RESELLER, S3_REQUEST, Environ
 from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page, plain
+from objstore.http.wsgi.response import Response, page, plain, retry_needed
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
@@ -131,6 +131,8 @@ class ContainerHandlers:
             return self._put(request, account, container, headers)
         info = self._infos.container(environ, account, container)
         if info.status == HTTPStatus.NOT_FOUND:
+            if info.was_deleted and self._deletions.has_late_objects(request, account, container):
+                return retry_needed("Interrupted uploads to the deleted bucket are being removed. Try again later.")
             headers.append((title(CREATOR_SYSMETA), quoted(user)))  # The stored bytes count as this user's.
         return self._put(request, account, container, headers, is_unused=info.is_unused)
 

@@ -107,6 +107,31 @@ def test_settings_that_are_changed_while_a_delete_is_refused_stay_changed(machin
     assert machines[1].put(f"{CONTAINER}/later", body=b"a").status == 201
 
 
+def test_a_deletion_closes_a_container_again_that_was_reopened_after_its_check(machines, monkeypatch):
+    first, second = machines
+    send, statuses = ContainerWrites.send, []
+
+    def sent(self, request, method, *args):
+        if method == "DELETE" and not statuses:
+            assert second.post(CONTAINER, {"X-Container-Sysmeta-Closed": ""}).status == 204
+        write = send(self, request, method, *args)
+        statuses.extend([write.status] * (method == "DELETE"))
+        return write
+
+    monkeypatch.setattr(ContainerWrites, "send", sent)
+    assert (first.delete(CONTAINER).status, statuses[:2]) == (204, [409, 204])
+
+
+def test_a_name_is_not_used_again_while_the_deleted_container_lists_a_late_object(machines, monkeypatch):
+    monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0,))
+    proxy, user = machines[0], {"REMOTE_USER": "a:user"}
+    assert proxy.delete(CONTAINER).status == 204
+    send_row(proxy)
+    assert (proxy.put(CONTAINER, environ=user).status, proxy.head(CONTAINER).status) == (503, 404)
+    send_row(proxy, "DELETE")
+    assert proxy.put(CONTAINER, environ=user).status == 201
+
+
 def send_row(proxy, method="PUT"):
     """Of an object whose PUT was admitted before the container was closed; DELETE takes it back."""
     services = proxy.app._services

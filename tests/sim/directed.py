@@ -1,0 +1,177 @@
+"""Directed races on a new cluster. Each is a mix that holds one request at a step while others overtake it.
+
+Random schedules rarely meet these windows. The seed chooses the ring and the delays of the network.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from itertools import count
+from typing import Any
+from unittest.mock import patch
+from xml.etree.ElementTree import fromstring
+
+import eventlet
+import eventlet.event
+
+from objstore.http.wsgi.request import Request
+from objstore.proxy.consistency.container_deletion import ContainerDeletions
+from objstore.proxy.consistency.container_write import ContainerWrites
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.runtime.shared_memory import generations
+from objstore.wire.container_change import ABANDONED_S
+from tests.sim.s3_requests import S3Requests, document_of
+from tests.sim.upload_races import completion_of
+from tests.sim.world import Proxy, World
+from tests.support.storage_nodes import Answer
+
+_BUCKET, _KEY = "/bucket", "/bucket/key"
+_LARGE = bytes(66_000)
+"""A body of this size is staged."""
+_VERSIONED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+
+
+class DirectedRace:
+    """Each public method is a scenario, and yields the problems. The request that is held uses the proxy `_slow`."""
+
+    def __init__(self, world: World) -> None:
+        self._world, self._requests = world, S3Requests()
+        self._send = self._requests.send
+        for proxy in world.proxies:
+            generations._shared = None  # Each proxy is on its own machine.
+            proxy.start()
+        self._slow, self._fast = world.proxies
+        self._must(self._send(self._fast, "PUT", _BUCKET))
+
+    def two_completions(self) -> Iterator[str]:
+        """An upload is completed again before each write of its first completion in turn. One version results."""
+        self._must(self._send(self._fast, "PUT", f"{_BUCKET}?versioning", _VERSIONED))
+        for step in count():
+            key = f"{_KEY}{step}"
+            answers = self._complete_twice(key, step)
+            if len(answers) == 1:
+                return
+            told = [each and (each.status, each.headers.get("x-amz-version-id")) for each in answers]
+            if told != [(200, version) for version in self._versions(key)] * 2:
+                yield f"{key}: the completions got {told}, and the versions are {self._versions(key)}"
+
+    def _complete_twice(self, key: str, step: int) -> list[Answer | None]:
+        upload = fromstring(self._must(self._send(self._fast, "POST", f"{key}?uploads")).body).findtext("{*}UploadId")
+        target, document, answers = f"{key}?uploadId={upload}", completion_of({1: b"part"})[0], []
+        self._must(self._send(self._fast, "PUT", f"{target}&partNumber=1", b"part"))
+
+        def complete(proxy: Proxy, stall: Callable[[], None] | None = None) -> None:
+            answers.append(self._send(proxy, "POST", target, document, stall=stall))
+
+        complete(self._slow, _at(step, lambda: complete(self._fast)))
+        return answers
+
+    def overtaken_put(self) -> Iterator[str]:
+        """A conditional write overtakes each of the first attempts of a large PUT. They form a chain without it."""
+        etags = [self._must(self._send(self._fast, "PUT", _KEY, b"0")).headers["etag"]]
+
+        def swap() -> None:
+            if len(etags) < 9:
+                eventlet.sleep(0.2)
+                answer = self._send(self._fast, "PUT", _KEY, b"%d" % len(etags), {"if-match": etags[-1]})
+                etags.append(self._must(answer).headers["etag"])
+
+        self._must(self._send(self._slow, "PUT", _KEY, _LARGE, stall=swap))
+        if self._must(self._send(self._fast, "GET", _KEY)).body != _LARGE:
+            yield f"an acknowledged PUT is lost, and none of {len(etags) - 1} conditional writes has seen it"
+
+    def posted_put(self) -> Iterator[str]:
+        """A POST from a clock that is ahead arrives after the last byte of a large PUT, and before its write."""
+        self._must(self._send(self._fast, "PUT", _KEY, b"old"))
+        self._fast.process.skew_s = 600.0
+
+        def post() -> None:
+            self._must(self._requests.send_swift(self._fast, "POST", _KEY, x_object_meta_of="old"))
+
+        self._must(self._send(self._slow, "PUT", _KEY, _LARGE, {"x-amz-meta-of": "new"}, stall=_at(0, post)))
+        found = self._must(self._send(self._fast, "GET", _KEY))
+        if (found.body, found.headers.get("x-amz-meta-of")) != (_LARGE, "new"):
+            yield f"the object has {len(found.body)} bytes and the metadata {found.headers.get('x-amz-meta-of')}"
+
+    def stalled_deletion(self) -> Iterator[str]:
+        """A DELETE stalls after its check until a PUT has reopened the bucket. A second DELETE precedes that write."""
+        send, is_admitted, puts, deletions = ContainerWrites.send, eventlet.event.Event(), [], []
+
+        def put() -> tuple[Answer | None, bool]:
+            return self._send(self._fast, "PUT", _KEY, b"body", stall=_at(0, delete_again)), self._is_listed()
+
+        def delete_again() -> None:
+            is_admitted.send()
+            eventlet.sleep(0.05)
+            deletions.append(self._send(self._slow, "DELETE", _BUCKET))
+
+        def stalling(writes: ContainerWrites, request: Request, method: str, *more: Any) -> ReplicatedWrite:
+            if method == "DELETE" and not puts:
+                puts.append(eventlet.spawn(put))
+                is_admitted.wait()
+            return send(writes, request, method, *more)
+
+        with patch.object(ContainerWrites, "send", stalling):
+            deletions.append(self._send(self._slow, "DELETE", _BUCKET))
+            stored, was_listed = puts[0].wait()
+        is_stored, statuses = stored.status == 200, {each.status for each in deletions}
+        if is_stored and not (was_listed and statuses.isdisjoint({204, 404})):
+            yield f"a PUT is acknowledged, but the deletions got {statuses}, and ListBuckets said {was_listed}"
+        if (exists := self._send(self._fast, "HEAD", _BUCKET).status == 200) != self._is_listed() or is_stored > exists:
+            yield f"the PUT got {stored.status} and the deletions {statuses}, and HeadBucket said {exists}"
+
+    def abandoned_put(self) -> Iterator[str]:
+        """A PUT writes after its bucket's deletion, and its proxy dies before the rollback. The name is used again."""
+
+        def die(*_: object) -> None:
+            eventlet.spawn(self._slow.process.kill)
+            eventlet.sleep(1)
+
+        with patch.object(ContainerDeletions, "doubt", die):
+            delete = _at(0, lambda: self._must(self._send(self._fast, "DELETE", _BUCKET)))
+            assert self._send(self._slow, "PUT", _KEY, b"late", stall=delete) is None
+        for _ in range(4):
+            if (created := self._send(self._fast, "PUT", _BUCKET)).status != 503:
+                break
+            eventlet.sleep(ABANDONED_S)
+            self._run_daemons("container-updater")
+        self._must(created)
+        if self._send(self._fast, "GET", _KEY).status != 404 or b"<Key>" in self._send(self._fast, "GET", _BUCKET).body:
+            yield "the new bucket has an object of the deleted one"
+
+    def _run_daemons(self, name: str) -> None:
+        for node in self._world.nodes:
+            node.run_pass(name)
+
+    def _is_listed(self) -> bool:
+        return f"<Name>{_BUCKET[1:]}</Name>".encode() in self._must(self._send(self._fast, "GET", "/")).body
+
+    def _versions(self, key: str) -> list[str | None]:
+        listing = document_of(self._send(self._fast, "GET", f"{_BUCKET}?versions&prefix={key.rpartition('/')[2]}"))
+        assert listing is not None
+        return [row.findtext("{*}VersionId") for row in listing.findall("{*}Version")]
+
+    @staticmethod
+    def _must(answer: Answer | None) -> Answer:
+        assert answer is not None and answer.status < 300, answer
+        return answer
+
+
+def _at(step: int, action: Callable[[], object]) -> Callable[[], None]:
+    """Returns a stall that runs an action before a request's write with this number, counted from 0."""
+    steps = count()
+
+    def stall() -> None:
+        if next(steps) == step:
+            action()
+
+    return stall
+
+
+RACES: dict[str, Callable[[DirectedRace], Iterator[str]]] = {
+    "two-completions": DirectedRace.two_completions,
+    "overtaken-put": DirectedRace.overtaken_put,
+    "posted-put": DirectedRace.posted_put,
+    "stalled-deletion": DirectedRace.stalled_deletion,
+    "abandoned-put": DirectedRace.abandoned_put,
+}
