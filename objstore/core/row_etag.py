@@ -14,6 +14,8 @@ STORAGE_CLASS = "storage_class"
 """The parameter with the S3 storage class of an object. It is absent for STANDARD."""
 PLACED = "placed"
 """The parameter with the class in whose policy the object's bytes are. Without it, STORAGE_CLASS may be a label."""
+S3_OWNER = "s3_owner"
+"""The parameter with the percent-encoded account that owns an object. It is absent for the bucket's owner."""
 NOT_MD5_SUFFIX = "-N"
 """Ends the ETag that S3 shows for a large object of the Swift API."""
 

@@ -10,7 +10,7 @@ from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK_KEY
 from objstore.core.replicas import METADATA_CHANGED
-from objstore.core.row_etag import joined, split
+from objstore.core.row_etag import S3_OWNER, joined, split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import BODY_OF_PARAMETER, RESTORED_PARAMETER
 from objstore.core.version_names import NULL_MARK, NULL_PARAMETER, NULL_WRITTEN
@@ -71,8 +71,11 @@ class RestoredVersion:
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
         put = RestoredCopy(self.found, self.source).request(environ, name)
-        for header in OBJECT_ACL_HEADERS if self.terms.is_private else ():
-            put.pop(environ_key(header), None)
+        if self.terms.is_private:
+            for header in OBJECT_ACL_HEADERS:
+                put.pop(environ_key(header), None)
+            etag, parameters = split(put[_ROW_KEY])
+            put[_ROW_KEY] = joined(etag, [pair for pair in parameters.items() if pair[0] != S3_OWNER])
         if self.terms.encryption is not None:
             put[ENCRYPTION_KEY] = self.terms.encryption.dump()
         inherited = (LOCK_KEY, keys.BEFORE_COMMIT, *(LINK_KEYS if self.is_of_client else ()))

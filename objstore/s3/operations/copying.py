@@ -28,6 +28,7 @@ from objstore.s3.conditions import WriteCondition
 from objstore.s3.early_headers import announce_object
 from objstore.s3.expiration import expiration_of_write
 from objstore.s3.heartbeat import expect_announcement, with_heartbeat
+from objstore.s3.listed_owners import list_owner
 from objstore.s3.operations import object_lock
 from objstore.s3.protocol import checksums, etags, tags
 from objstore.s3.protocol.checksums import Checksum
@@ -208,6 +209,7 @@ def _send_copy(
     headers = stored_headers(call.environ) if replaces else {"CONTENT_TYPE": ""}
     headers |= new_object_headers(call) | encryption.of_new_object(call)
     headers |= uninherited_headers(call.environ) | object_lock.of_new_object(call)
+    list_owner(call, headers)
     headers["HTTP_X_COPY_FROM"] = quoted(f"{source.bucket}/{source.key}")
     headers["HTTP_X_COPY_FROM_ACCOUNT"] = quoted(source.account)
     headers["HTTP_IF_MATCH"] = found["etag"]

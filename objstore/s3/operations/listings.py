@@ -21,6 +21,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import ListingRows, Row, rows_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
+from objstore.s3.listed_owners import owner_elements, owner_of_row
 from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, element
 from objstore.s3.protocol.errors import S3Error, invalid_argument
@@ -64,7 +65,7 @@ def _version_1(call: S3Call, details: Details | None) -> Response:
     ]
     if page.is_truncated and (delimiter or call.has_short_pages or page.is_short):
         head.append(("NextMarker", encode(page.last)))
-    return page.render(head, call.owner, restored=restore_statuses(call), details=details)
+    return page.render(head, owner_elements(call, page.owners), restored=restore_statuses(call), details=details)
 
 
 def _version_2(call: S3Call, details: Details | None) -> Response:
@@ -85,8 +86,8 @@ def _version_2(call: S3Call, details: Details | None) -> Response:
     ]
     if page.is_truncated:
         head.append(("NextContinuationToken", urlsafe_b64encode(page.last.encode("utf-8", "surrogateescape")).decode()))
-    owner = call.owner if query.get("fetch-owner", "").lower() == "true" else None
-    return page.render(head, owner, restored=restore_statuses(call), details=details)
+    owners = owner_elements(call, page.owners) if query.get("fetch-owner", "").lower() == "true" else None
+    return page.render(head, owners, restored=restore_statuses(call), details=details)
 
 
 def _marker_of(token: str) -> str:
@@ -100,7 +101,9 @@ def _marker_of(token: str) -> str:
 class ObjectPage:
     """One page of a listing: its objects and its common prefixes, each in order. The next page begins after `last`."""
 
-    __slots__ = ("objects", "prefixes", "last", "most", "is_truncated", "is_short", "is_encoded", "encode", "classes")
+    __slots__ = (
+        "objects", "prefixes", "last", "most", "is_truncated", "is_short", "is_encoded", "encode", "classes", "owners"
+    )  # fmt: skip
 
     def __init__(self, listing: str | list[Row], most: int, *, is_encoded: bool) -> None:
         """Takes the first `most` rows of a listing, which is given as JSON or as rows. Raises ValueError."""
@@ -115,6 +118,7 @@ class ObjectPage:
             self.is_truncated = 0 < most < len(plain.names)
             self.objects = ObjectColumns(*[column[:most] for column in plain])
             self.classes = [storage_classes.STANDARD] * len(self.objects.names)
+            self.owners = [""] * len(self.objects.names)
             self.last = self.objects.names[-1] if most else ""
             return
         rows: list[Row] = json.loads(listing) if isinstance(listing, str) else listing
@@ -123,6 +127,7 @@ class ObjectPage:
         objects = [row for row in rows if "name" in row]
         self.objects = objects_of(objects)
         self.classes = [storage_classes.of_row(row) for row in objects]
+        self.owners = [owner_of_row(row) for row in objects]
         self.prefixes = [row["subdir"] for row in rows if "subdir" in row]
         self.last = str(rows[-1].get("name") or rows[-1].get("subdir")) if rows else ""
 
@@ -164,27 +169,27 @@ class ObjectPage:
     def render(
         self,
         head: Sequence[tuple[str, Content]],
-        owner: str | None,
+        owners: Sequence[str] | None,
         *,
         restored: Mapping[str, str] = {},
         details: Details | None = None,
     ) -> Response:
-        """Renders the page. If owner is given, it is shown as the owner of every object.
+        """Renders the page. `owners` has the Owner element of each object, if those are shown.
 
         restored: The result of restore_statuses().
         """
         classes = {name: element("StorageClass", name) + restored.get(name, "") for name in set(self.classes)}
-        shown = "" if owner is None else element("Owner", [("ID", owner), ("DisplayName", owner)])
         sizes, etags, names, modified = self.objects
         further = [""] * len(names) if details is None else details([(name, None) for name in names])
         contents = [
             f"<Contents><Key>{name}</Key><LastModified>{moment}</LastModified><ETag>&quot;{etag}&quot;</ETag>"
             f"<Size>{size}</Size>{shown}{classes[storage_class]}{more}</Contents>"
-            for size, etag, name, moment, storage_class, more in zip(
+            for size, etag, name, moment, shown, storage_class, more in zip(
                 sizes,
                 etags,
                 escaped_names(names, is_encoded=self.is_encoded),
                 [document_time(text) for text in modified],
+                owners or [""] * len(names),
                 self.classes,
                 further,
                 strict=True,

@@ -27,6 +27,7 @@ from objstore.s3.auth.payload import Payload
 from objstore.s3.call import VERSION_ID, S3Call, invalid_range, written_version
 from objstore.s3.conditions import WriteCondition
 from objstore.s3.expiration import expiration_of_read, expiration_of_write
+from objstore.s3.listed_owners import ACL_KEY, list_owner
 from objstore.s3.operations import object_lock
 from objstore.s3.operations.copying import SOURCE_HEADER, copy
 from objstore.s3.operations.multipart.upload import opened
@@ -202,6 +203,8 @@ def put(call: S3Call) -> Response:
     headers.update(encryption.of_new_object(call))
     headers.update(object_lock.of_new_object(call))
     headers.update(uninherited_headers(call.environ))
+    if ACL_KEY in headers:  # The usual PUT saves the call.
+        list_owner(call, headers)
     md5 = checksums.md5_of_header(call.environ)
     if md5 is not None:
         headers["HTTP_ETAG"] = md5

@@ -22,6 +22,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import Row, rows_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
+from objstore.s3.listed_owners import owner_elements, owner_of_row
 from objstore.s3.operations.listings import (
     SHORT_PAGE,
     Details,
@@ -120,7 +121,7 @@ def list_versions(call: S3Call, details: Details | None = None) -> Response:
         ("IsTruncated", is_truncated),
     ]
     text = "".join([element(name, value) for name, value in head]) + _shown(
-        page, call.owner, restore_statuses(call), details, is_encoded=is_encoded
+        call, page, restore_statuses(call), details, is_encoded=is_encoded
     )
     body = f'{HEAD}<ListVersionsResult xmlns="{NAMESPACE}">{text}</ListVersionsResult>'.encode()
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)
@@ -200,16 +201,17 @@ def _position(call: S3Call, key: str) -> str:
         position = _position_of(own[-1])
 
 
-def _shown(rows: list[Row], owner: str, restored: dict[str, str], details: Details | None, *, is_encoded: bool) -> str:
+def _shown(
+    call: S3Call, rows: list[Row], restored: dict[str, str], details: Details | None, *, is_encoded: bool
+) -> str:
     """Renders the versions, delete markers and common prefixes of a page."""
     encode = quoted if is_encoded else escaped
-    shown_owner = element("Owner", [("ID", owner), ("DisplayName", owner)])
     further: Iterator[str] = iter(())
     if details is not None:
         objects = [row for row in rows if "name" in row and not row["content_type"].startswith(_DELETED_TYPE)]
         further = iter(details([(row["name"], row["version_id"]) for row in objects]))
     versions, prefixes = [], []
-    for row in rows:
+    for row, shown_owner in zip(rows, owner_elements(call, [owner_of_row(row) for row in rows]), strict=True):
         if "subdir" in row:
             prefixes.append(f"<CommonPrefixes><Prefix>{encode(row['subdir'])}</Prefix></CommonPrefixes>")
             continue

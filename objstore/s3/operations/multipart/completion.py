@@ -47,6 +47,7 @@ from objstore.s3.conditions import WriteCondition
 from objstore.s3.early_headers import announce_object
 from objstore.s3.expiration import expiration_of_write
 from objstore.s3.heartbeat import expect_announcement, with_heartbeat
+from objstore.s3.listed_owners import list_owner
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.operations.multipart.policy_values import STORED as POLICY_VALUES
 from objstore.s3.operations.multipart.policy_values import continued_id, stored_values
@@ -250,6 +251,7 @@ def _store_object(
     headers[environ_key(S3_ETAG)] = result.etag
     listed_class = storage_classes.row_parameters(storage_classes.of_object(upload_headers))
     headers[environ_key(ROW_ETAG)] = joined("", {"s3_etag": result.etag, **listed_class})
+    list_owner(call, headers)
     stored_checksum = ""
     if result.checksum is not None:
         stored_checksum = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)

@@ -1,0 +1,42 @@
+"""The owners of objects in listings. A row repeats the owner in its object's ACL, unless that is the bucket's owner."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+from urllib.parse import unquote
+
+from objstore.authz.bucket_access import ENFORCED, OBJECT_ACL
+from objstore.authz.s3_acl import stored_grants
+from objstore.core.http.headers import environ_key
+from objstore.core.names import quoted
+from objstore.core.row_etag import S3_OWNER, split, with_parameters
+from objstore.s3.access.settings import access_of
+from objstore.s3.call import S3Call
+from objstore.s3.protocol.documents import element
+from objstore.wire.container_update import ROW_ETAG
+
+ACL_KEY = environ_key(OBJECT_ACL)
+_ROW_KEY = environ_key(ROW_ETAG)
+
+
+def list_owner(call: S3Call, headers: dict[str, str]) -> None:
+    """Adds the owner to the row of a new object, whose headers are given as environ keys."""
+    grants = stored_grants(headers[ACL_KEY]) if ACL_KEY in headers else None
+    if grants is not None and grants.owner != call.owner:
+        headers[_ROW_KEY] = with_parameters(headers.get(_ROW_KEY, ""), {S3_OWNER: quoted(grants.owner)})
+
+
+def owner_of_row(row: Mapping[str, Any]) -> str:
+    """Returns the value of a row's S3_OWNER, or "" for the bucket's owner."""
+    text = row.get("hash", "")
+    return str(row.get(S3_OWNER) or (";" in text and split(text)[1].get(S3_OWNER)) or "")
+
+
+def owner_elements(call: S3Call, listed: Sequence[str]) -> list[str]:
+    """Returns the Owner element for each result of owner_of_row(). Raises S3Error."""
+    names = {each: unquote(each) or call.owner for each in set(listed)}
+    if any(names) and access_of(call, call.bucket_info).ownership == ENFORCED:
+        names = dict.fromkeys(names, call.owner)
+    elements = {each: element("Owner", [("ID", name), ("DisplayName", name)]) for each, name in names.items()}
+    return [elements[each] for each in listed]
