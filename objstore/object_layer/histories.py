@@ -13,3 +13,8 @@ from objstore.object_layer.versions.key import KeyVersions
 def history_of(store: BoundStore, key: ClientPath, info: ContainerInfo) -> VersionHistory:
     """Returns the history of a key in a bucket with versions. `info` has the format of that key."""
     return KeyEntries(store, key) if info.has_entries else KeyVersions.of(store, key)
+
+
+def stores_before_condition(info: ContainerInfo) -> bool:
+    """Returns whether a PUT stores its version before its condition is decided, as it does in Swift's format."""
+    return info.has_versions and not info.has_entries

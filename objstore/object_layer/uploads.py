@@ -70,6 +70,7 @@ from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import Applied, InDoubt, NameState, Refused, Written, is_gone
 from objstore.object_access.subrequests import path_of
 from objstore.object_access.terms import WriteTerms
+from objstore.object_layer.histories import stores_before_condition
 from objstore.object_layer.parts import PartCleanup, UploadedObject
 from objstore.object_layer.unused_parts import Unused
 from objstore.object_layer.upload_manifests import part_numbers
@@ -513,8 +514,8 @@ class StoredUpload:
 
     @property
     def _is_exclusive(self) -> bool:
-        """Whether only one completion stores an object. A version in Swift's format precedes its write's condition."""
-        return self.is_native and (self._request.info.has_entries or not self._request.has_versions)
+        """Whether only one completion stores an object."""
+        return self.is_native and not stores_before_condition(self._request.info)
 
     def _check_incomplete(self) -> None:
         """Raises if the upload has an object or has ended. An object can be deleted, so the record is read last."""

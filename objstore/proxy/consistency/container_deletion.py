@@ -153,8 +153,8 @@ class ContainerDeletions:
         for pause_s in _PAUSES_S:
             green.sleep(pause_s)
             _, headers = self._infos.container_head(request.environ, account, container)
-            deleted, now = deleted_at(headers), self._infos.services.clock.now()
-            is_recent = abs(now.seconds - deleted.seconds) < _LATE_OBJECTS_S
+            deleted = deleted_at(headers)
+            is_recent = abs(self._infos.services.clock.now().seconds - deleted.seconds) < _LATE_OBJECTS_S
             if not (HAS_ROWS in headers and is_confirmed(deleted.internal) and is_recent):
                 return False
         return True
