@@ -17,7 +17,9 @@ import eventlet.event
 from objstore.http.wsgi.request import Request
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
+from objstore.proxy.handlers import object_write
 from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.runtime.clock import SystemClock
 from objstore.runtime.shared_memory import generations
 from objstore.wire.container_change import ABANDONED_S
 from tests.sim.s3_requests import S3Requests, document_of
@@ -28,6 +30,7 @@ from tests.support.storage_nodes import Answer
 _BUCKET, _KEY = "/bucket", "/bucket/key"
 _LARGE = bytes(66_000)
 """A body of this size is staged."""
+_ERRORS_FORGOTTEN_S = 61.0
 _VERSIONED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 
 
@@ -139,6 +142,34 @@ class DirectedRace:
         if self._send(self._fast, "GET", _KEY).status != 404 or b"<Key>" in self._send(self._fast, "GET", _BUCKET).body:
             yield "the new bucket has an object of the deleted one"
 
+    def equal_timestamps(self) -> Iterator[str]:
+        """On the two sides of a partition, two PUTs get one timestamp. All reads must return the same one."""
+        yield from self._tie(f"{_KEY}-plain")
+        self._must(self._send(self._fast, "PUT", f"{_BUCKET}?versioning", _VERSIONED))
+        yield from self._tie(f"{_KEY}-versioned")
+
+    def _tie(self, key: str) -> Iterator[str]:
+        world, ring = self._world, self._world.ring("object")
+        self._must(self._send(self._slow, "PUT", key, b"old"))
+        self._must(self._send(self._fast, "PUT", key, b"old"))
+        partition = ring.partition(world.secrets.digest("AUTH_main", *key.split("/")[1:]))
+        homes = [each.device.ip for each in ring.primaries(partition)]
+        for node in world.nodes:
+            is_cut_off = node.ip == homes[0]
+            world.network.block((self._fast if is_cut_off else self._slow).name, node.processes["object"].name)
+        with patch.object(object_write, "timestamp_of", return_value=SystemClock().now()):
+            assert self._send(self._slow, "PUT", key, b"loser").status == 503
+            self._must(self._send(self._fast, "PUT", key, b"winner"))
+        for proxy in world.proxies:
+            world.network.cut(proxy.process)
+        world.network.heal()
+        eventlet.sleep(_ERRORS_FORGOTTEN_S)
+        for _ in range(2):
+            bodies = {self._must(self._send(self._fast, "GET", key)).body for _ in range(12)}
+            if bodies != {b"winner"}:
+                yield f"{key}: reads have returned {sorted(bodies)}"
+            self._run_daemons("object-replicator")
+
     def _run_daemons(self, name: str) -> None:
         for node in self._world.nodes:
             node.run_pass(name)
@@ -174,4 +205,5 @@ RACES: dict[str, Callable[[DirectedRace], Iterator[str]]] = {
     "posted-put": DirectedRace.posted_put,
     "stalled-deletion": DirectedRace.stalled_deletion,
     "abandoned-put": DirectedRace.abandoned_put,
+    "equal-timestamps": DirectedRace.equal_timestamps,
 }

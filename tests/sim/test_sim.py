@@ -241,6 +241,11 @@ def test_a_request_that_is_overtaken_keeps_the_order(mix, options):
 
 
 @pytest.mark.long
+def test_reads_never_return_the_loser_of_two_puts_with_one_timestamp():
+    seeds_pass(1, 3, "--mix", "equal-timestamps")
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("mutation", PACKED_CAUGHT_BY)
 def test_mutations_of_write_batches_and_of_the_packed_engine_are_noticed(mutation):
     assert_noticed(mutation, *PACKED_CAUGHT_BY[mutation])

@@ -23,7 +23,7 @@ from objstore.core.http.headers import environ_key, title
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import ID_TAKEN
+from objstore.core.version_names import ID_TAKEN, follow_up_timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, ON_CONFLICT, UPLOAD_FOOTERS, ConflictRule
 from objstore.http.wsgi.free_space import is_part_of_deletion
@@ -44,6 +44,7 @@ from objstore.proxy.write.body_budget import BodyBudget
 from objstore.proxy.write.local_staging import LocalStaging, LocalUpload
 from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteReply
 from objstore.proxy.write.staged_upload import StagedObject, StagedUpload
+from objstore.proxy.write.ties import TieBreaker
 from objstore.proxy.write.timestamps import (
     Overwritten,
     Sent,
@@ -81,6 +82,7 @@ class ObjectPuts:
         self._changes = changes
         self._budget = BodyBudget()
         self._local = LocalStaging(services)
+        self._ties = TieBreaker()
 
     def put(self, change: ObjectChange, length: int | None) -> Response:
         """Stores the object. `length` is the size of the body, or None if it is unknown."""
@@ -168,7 +170,10 @@ class ObjectPuts:
             return refused
         if (later := self._changes.with_current_move(change)) is not change:
             change, conditional = later, self.comparison(later)
-        changes = self._changes
+        changes, ties = self._changes, self._ties
+        may_tie = change.policy_index in self._services.batched_policies and change.is_strictly_ordered
+        if ties.absent and may_tie and conditional is None:
+            change = change._replace(stamp=ties.distinct(change.place, change.stamp))
         timestamps: list[Timestamp] = []
 
         def store(attempt: WriteAttempt) -> ReplicatedWrite:
@@ -184,6 +189,8 @@ class ObjectPuts:
         else:
             written = changes.execute(change, conditional, store)
         if isinstance(written, Sent):
+            if may_tie and ties.needs_repeating(change.place, written):
+                store(WriteAttempt(follow_up_timestamp(written.stamp)))
             return self._stored(changes.of_attempt(change, written.stamp), *written, etag)
         if isinstance(written, Overwritten):
             doubt = self._check_container(change, written.stamp)
