@@ -64,7 +64,10 @@ class DirectedRace:
         self._must(self._send(self._fast, "PUT", f"{target}&partNumber=1", b"part"))
 
         def complete(proxy: Proxy, stall: Callable[[], None] | None = None) -> None:
-            answers.append(self._send(proxy, "POST", target, document, stall=stall))
+            answer = self._send(proxy, "POST", target, document, stall=stall)
+            if answer is not None and answer.status == 200 and b"<Code>InternalError<" in answer.body:
+                answer = self._send(proxy, "POST", target, document)  # A slow loser has announced another version id.
+            answers.append(answer)
 
         complete(self._slow, _at(step, lambda: complete(self._fast)))
         return answers
