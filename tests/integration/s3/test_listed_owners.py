@@ -65,3 +65,9 @@ def test_listings_name_the_owner_of_each_object(nodes, is_versioned, is_encrypte
     rule = b"<OwnershipControls><Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule></OwnershipControls>"
     assert site.s3(MAIN, "PUT", f"/{name}?ownershipControls", rule).status == 200
     assert [listed(site, name, query) for query in queries] == [dict.fromkeys(OWNERS, "main")] * 3
+
+
+def test_the_swift_api_lists_the_plain_hash_of_an_object_of_another_owner(nodes):
+    site = Site(nodes.proxy())
+    rows = json.loads(site.swift(MAIN, "GET", f"/{shared_bucket(site, False)}", query="format=json").body)
+    assert {row["hash"] for row in rows if row["name"] != "alt-parts"} == {md5(b"x").hexdigest()}

@@ -15,7 +15,7 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import reads
 from objstore.core.http.headers import header_in, is_true
 from objstore.core.reference_limits import OF_LINKS
-from objstore.core.row_etag import PLACED, STORAGE_CLASS
+from objstore.core.row_etag import PLACED, S3_OWNER, STORAGE_CLASS
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import OBJECT_CALL, SOURCE, Environ, StartResponse, WSGIApp, client_path_of
@@ -31,7 +31,7 @@ from objstore.middleware.objects.slo.restore import restore_refusal
 from objstore.middleware.objects.slo.settings import SEGMENT_BYTES_MIN, SloSettings
 from objstore.object_access.listing_rows import pop_parameters, rewrite_listing
 
-_ROW_MARKS = (b"slo_etag=", f"{STORAGE_CLASS}=".encode(), f"{PLACED}=".encode())
+_ROW_MARKS = tuple(f"{name}=".encode() for name in ("slo_etag", STORAGE_CLASS, PLACED, S3_OWNER))
 _MANIFEST_MARKS = ("x-static-large-object", "x-object-manifest")
 _FLAG_KEY = "HTTP_X_STATIC_LARGE_OBJECT"
 
@@ -104,11 +104,12 @@ def _hide_linked_segments(
 
 
 def _show_etag(row: Row) -> None:
-    """Moves the large-object ETags and the S3 storage class of a row to their own keys.
+    """Moves the large-object ETags, the S3 storage class and the S3 owner of a row to their own keys.
 
     The ETags get quotes. Older rows are stored with the quotes.
     """
     pop_parameters(row, (PLACED,))
+    row |= pop_parameters(row, (S3_OWNER,))
     for name, value in pop_parameters(row, ("slo_etag", "s3_etag", STORAGE_CLASS)).items():
         row[name] = value if name == STORAGE_CLASS else '"{}"'.format(value.strip('"'))
 
