@@ -26,6 +26,8 @@ from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
 from objstore.proxy.handlers import import_gaps, locked_deletions
 from objstore.proxy.handlers.accounts import AccountHandlers
+from objstore.proxy.handlers.grantees import bind_grantees, show_grantees
+from objstore.proxy.handlers.link_keys import note_key_authors, show_personal_keys
 from objstore.proxy.headers import hide_owner_headers, kept_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.listings import listing
@@ -103,6 +105,8 @@ class ContainerHandlers:
             headers["x-container-sharding"] = str(is_sharded(headers))
         if not is_owner(request):
             hide_owner_headers(headers)
+        show_grantees(request.environ, headers)
+        show_personal_keys(request.environ, "container", headers)
         return response
 
     def put(self, request: Request, path: ClientPath) -> Response:
@@ -238,7 +242,7 @@ class ContainerHandlers:
                     )
                 except BadRequest as error:
                     return page(HTTPStatus.BAD_REQUEST, error.reason)
-        return None
+        return bind_grantees(request.environ) or note_key_authors(request.environ, "container")
 
     def _replace_s3_acl(self, environ: Environ, account: str, container: str) -> None:
         """Removes an S3 ACL when the request sets a Swift ACL, because a container has only one.
