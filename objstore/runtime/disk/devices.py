@@ -19,6 +19,7 @@ from urllib.parse import quote
 
 from objstore.core.errors import DeviceUnavailable, DriveFull
 from objstore.runtime.disk import presence
+from objstore.runtime.disk.drive_folders import note_drive
 from objstore.runtime.disk.drive_guards import guard_of
 
 
@@ -111,6 +112,7 @@ class Devices:
             raise DeviceUnavailable(device, f"no such directory under {self._root}")
         if problem := self._guard.problem(device):
             raise DeviceUnavailable(device, problem)
+        note_drive(path)
         return path
 
     def _is_mounted(self, path: str) -> bool:

@@ -22,6 +22,7 @@ from contextlib import AbstractContextManager, contextmanager
 
 from objstore.core.errors import LockTimeout
 from objstore.runtime.disk import presence
+from objstore.runtime.disk.drive_folders import refuse_drive
 from objstore.runtime.host.thread_speed import thread_speed
 from objstore.runtime.host.writes import write_all
 
@@ -48,11 +49,16 @@ class Fs:
     # Directories
 
     def make_directories(self, path: str) -> None:
-        """Creates a directory and its missing parents, and makes each new entry durable."""
+        """Creates a directory and its missing parents, and makes each new entry durable.
+
+        A drive is never created as a parent (drive_folders.py).
+        """
         missing = []
         while not presence.is_dir(path):
             missing.append(path)
             path = os.path.dirname(path)
+        for parent in missing[1:]:
+            refuse_drive(parent)
         for directory in reversed(missing):
             try:
                 os.mkdir(directory)
@@ -74,6 +80,7 @@ class Fs:
             except FileExistsError:
                 return changed
             except FileNotFoundError:
+                refuse_drive(parent)
                 changed = [*self.create_directories(parent), *changed]
             else:
                 return [parent, *changed]
