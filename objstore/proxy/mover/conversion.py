@@ -35,7 +35,7 @@ from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.mover.stored_name import ConversionFailed as ConversionFailed
 from objstore.proxy.mover.stored_name import StoredName, stored_headers
-from objstore.proxy.moves.forms import Names, PolicyForm, SpanningReader
+from objstore.proxy.moves.forms import FormUnavailable, Names, PolicyForm, SpanningReader
 from objstore.proxy.moves.retirement import is_replaced, retire
 from objstore.proxy.services import Services, uses_replication
 from objstore.runtime import green
@@ -117,7 +117,9 @@ class _NameConversion:
             resolver = InDoubtResolver(self._services, place, headers, use_replication=uses_replication(self._environ))
             if resolver.run() is None:
                 raise ConversionFailed("a write is in doubt until all of the object's servers respond")
-        source = self._reader.form(self._source)
+        source = self._reader.form(self._source, may_be_lost=True)
+        if source.is_lost and not is_replaced(source, target.times.data):
+            raise FormUnavailable(self._source, HTTPStatus.SERVICE_UNAVAILABLE)
         return self._reader.form(self._source, is_thorough=True) if self._is_row_ahead(source, target) else source
 
     def _is_row_ahead(self, source: PolicyForm, target: PolicyForm) -> bool:

@@ -88,6 +88,8 @@ class Transitions:
         # A move can have put the stub into any policy.
         policies = [policy.index for policy in self._services.cluster.policies]
         forms = SpanningReader(self._services, environ, owner, policies).forms(is_thorough=is_old)
+        if any(form.is_lost for form in forms):
+            return False
         current = current_form(forms)
         times = current.times
         if is_retired(times) or any(_has_stub(form, stub) for form in forms):

@@ -26,19 +26,23 @@ _READS_AT_MOST = 6
 
 
 class FormUnavailable(DomainError):
-    """No quorum of a policy's servers has responded."""
+    """No quorum of a policy's servers has responded, or they have lost the object."""
 
     def __init__(self, policy_index: int, status: int) -> None:
         super().__init__(f"the object cannot be read from storage policy {policy_index} (status {status})")
 
 
 class PolicyForm(NamedTuple):
-    """What one policy has of a name. An object that has expired counts as existing."""
+    """What one policy has of a name. An object that has expired counts as existing.
+
+    is_lost: The drives have only damage markers of the object, so its headers are unknown.
+    """
 
     policy_index: int
     place: RingLocation
     times: ReplicaTimes
     headers: dict[str, str]
+    is_lost: bool = False
 
     def addressed(self, request: BackendRequest) -> BackendRequest:
         """Returns a request about the same name, for this policy."""
@@ -96,22 +100,24 @@ class SpanningReader:
         return reader_of(self._services, form.place, uses_replication(self._environ))
 
     def forms(self, *, is_thorough: bool = False) -> list[PolicyForm]:
-        """Reads all policies, in their order. Raises FormUnavailable.
+        """Reads all policies, in their order. The forms may be lost ones. Raises FormUnavailable.
 
         A retired form is current only if its successor was stored after that policy had been read.
         """
         for _ in range(_READS_AT_MOST):
-            forms = [self.form(index, is_thorough=is_thorough) for index in self._policies]
+            forms = [self.form(index, is_thorough=is_thorough, may_be_lost=True) for index in self._policies]
             if not is_retired(current_form(forms).times):
                 break
         return forms
 
-    def form(self, policy_index: int, *, is_thorough: bool = False) -> PolicyForm:
+    def form(self, policy_index: int, *, is_thorough: bool = False, may_be_lost: bool = False) -> PolicyForm:
         """Reads one policy. Raises FormUnavailable."""
         place = self._services.object_place(policy_index, *self._names)
         reader = reader_of(self._services, place, uses_replication(self._environ))
         request = stored_request(place.path, policy_index, self._environ)
         read = reader.head(request, is_agreed=True, is_thorough=is_thorough)
+        if read.lost is not None and may_be_lost:
+            return PolicyForm(policy_index, place, read.lost, {}, is_lost=True)
         if not (is_success(read.status) or read.status == HTTPStatus.NOT_FOUND):
             raise FormUnavailable(policy_index, read.status)
         return PolicyForm(policy_index, place, ReplicaTimes.of(read.is_found, read.headers), read.headers)

@@ -177,6 +177,8 @@ class SpanningWrite(PromisedWrite):
         """Returns the refusal that the object servers would give, because their promises would then block the name."""
         request, times = self._request, form.times
         expiry_s = if_delete_at(request.header) if request.method == "DELETE" else None
+        if form.is_lost and (request.method == "POST" or expiry_s is not None):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if (request.method == "POST" and not times.is_there) or (expiry_s is not None and not times.is_known):
             return failure(HTTPStatus.NOT_FOUND, not_found_headers(times.data if times.is_known else None))
         return refusal_by_servers(request, times, form.headers) if times.is_there else None

@@ -121,7 +121,8 @@ class ErasureReader:
                 if times is None or (times == failed and len(read.versions) <= response_count):
                     # Without strong consistency, handoffs may have acknowledged a version that no primary has.
                     found = None if is_strong else self._result(read, NOTHING, plain, header, name)
-                    return found if found is not None and found.is_found else _UNAVAILABLE
+                    unavailable = _UNAVAILABLE._replace(lost=times if is_strong and read.has_met_damage else None)
+                    return found if found is not None and found.is_found else unavailable
                 if (result := self._result(read, times, plain, header, name)) is not None:
                     if heads and times.is_known:
                         result.headers[KEY_HEAD] = min(heads)

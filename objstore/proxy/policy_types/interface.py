@@ -19,6 +19,7 @@ from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.staged_upload import StagedObject, StagedUpload
 from objstore.proxy.write.update_targets import Headers, RequestPlan
 from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.consistency.times import ReplicaTimes
 
 Planner = Callable[[Headers, bytes], RequestPlan]
 """Takes the headers and the body that all servers get, and returns a plan that adds the update targets of each."""
@@ -31,12 +32,14 @@ class ObjectReadResult(NamedTuple):
     body: None if no server has a usable copy, in which case `status` gives the reason. The caller must close an
     iterable.
     is_vouched: Is False if the caller must compare a whole key with its listing (policy_types/listing_witness.py).
+    lost: With 503, the version on which a quorum of a head() agrees, if the drives have lost all its copies.
     """
 
     status: int
     headers: dict[str, str]
     body: bytes | Iterable[bytes] | None = None
     is_vouched: bool = True
+    lost: ReplicaTimes | None = None
 
     def close(self) -> None:
         if (close := getattr(self.body, "close", None)) is not None:

@@ -38,13 +38,14 @@ _BROKEN_READS_AT_MOST = 4
 class ReplicatedReader:
     """Reads one object of a replicated policy. See ObjectReader for the methods' arguments."""
 
-    __slots__ = ("_services", "_place", "_use_replication", "_is_vouched")
+    __slots__ = ("_services", "_place", "_use_replication", "_is_vouched", "_lost")
 
     def __init__(self, services: Services, place: RingLocation, use_replication: bool) -> None:
         self._services = services
         self._place = place
         self._use_replication = use_replication
         self._is_vouched = True
+        self._lost: ReplicaTimes | None = None
 
     def read(
         self, request: BackendRequest, name: str, *, is_newest: bool = False, is_agreed: bool = False
@@ -107,9 +108,10 @@ class ReplicatedReader:
         return result if self._is_vouched else self._witnessed(result, self._head, request, is_newest, is_agreed, False)
 
     def _head(self, request: BackendRequest, is_newest: bool, is_agreed: bool, is_thorough: bool) -> ObjectReadResult:
+        self._lost = None
         read = self.choose(request, is_newest=is_newest, is_agreed=is_agreed, is_thorough=is_thorough)
         if read.winner is None:
-            return _absence(read)
+            return _absence(read)._replace(lost=self._lost)
         head = read.winner.head
         assert head is not None
         read.winner.discard()
@@ -151,6 +153,7 @@ class ReplicatedReader:
             answers_required = len(primaries) if is_newest else 1
             read = services.read(place, request, answers_required=answers_required, use_replication=use_replication)
             self._is_vouched = len(primaries) > 1 or STALE not in read.heads.get(read.status, ())
+            self._lost = read.lost if len(primaries) == 1 else None
             return read
         calls = services.primary_calls(place, request, use_replication)
         quorum_read = ObjectQuorumRead(calls, services.clock, is_thorough=is_thorough)
@@ -159,6 +162,7 @@ class ReplicatedReader:
         if calls.has_differing_heads:
             return quorum_read
         if quorum_read.lost is not None:
+            self._lost = quorum_read.lost
             return self._spare_copy(request, quorum_read.lost) or quorum_read
         return self._choose_handoff(request, quorum_read) if quorum_read.knows_nothing else quorum_read
 

@@ -19,8 +19,8 @@ from objstore.proxy.nodes.order import ReadCandidates, Timings
 from objstore.proxy.read.plan import ReadPlan, ReplicaResponse
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.consistency.times import PRIMARIES, STALE, primaries_in, timestamp_in
-from objstore.wire.object_read import CHANGED
+from objstore.wire.consistency.times import PRIMARIES, STALE, ReplicaTimes, primaries_in, timestamp_in
+from objstore.wire.object_read import CHANGED, WRITTEN
 from objstore.wire.request import DAMAGED
 
 
@@ -65,6 +65,8 @@ class FirstResponseRead:
         self.plan = plan
         self.winner: BackendExchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
+        self.lost: ReplicaTimes | None = None
+        """The version that a primary has reported as lost."""
         self._active: list[BackendExchange] = []
 
     @property
@@ -153,6 +155,8 @@ class FirstResponseRead:
             self._timings.record(node, green.monotonic() - exchange.started_s)
         if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._has_met_damage |= DAMAGED in head.headers and not is_handoff
+            if head.headers.keys() >= {DAMAGED, WRITTEN} and not is_handoff:
+                self.lost = ReplicaTimes.of(True, head.headers)
             self._faults.refused(node, head.status, head.headers)
         elif self._strong_count and self._refutes_ring(node, head.headers):
             self._faults.outdated_ring(node)

@@ -80,6 +80,10 @@ class FragmentQuorumRead:
         """Whether enough in-sync members have responded to rule out a write that the result lacks."""
         return self._in_sync.vouches(vouching_count(self._calls.seats.count, self._place.erasure))
 
+    @property
+    def has_met_damage(self) -> bool:
+        return bool(self._calls.damaged)
+
     def holders_first(self, timestamp: Timestamp) -> list[ReplicaLocation]:
         """Returns the members in read order: first those that have a version, and last those that lack it."""
         ranks = {member: -1 if versions.indexes(timestamp) else 1 for member, versions in self.versions.items()}
