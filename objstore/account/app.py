@@ -38,7 +38,7 @@ def make_app(settings: AccountServerSettings, cluster: Cluster, clock: Clock) ->
         account_update.MANY: partial(put.update, service),
         CHECK: database_check_handler(service.node),
     }
-    return service.node.app(handlers, replicating, {**repair.handlers, **own})
+    return service.node.app(handlers, replicating, {**repair.handlers, **own}, repair.partitions.is_lost)
 
 
 @reads(AccountServerSettings)

@@ -9,7 +9,8 @@ replicas have backfilled it (replication/backfill.py). Its servers report this i
     <drive>/votes/<datadir>        <marker> <partition count of the ring> <Unix time in seconds>
                                    <partition> <partition> …                    the partitions that are in sync
                                    <ring version> <partition> …                 or empty: the moves that have arrived
-                                   <CRC-32 of the three lines>.                 missing in files of release 0.5
+                                   <partition> …                                the held ones; missing before format 7
+                                   <CRC-32 of the lines above>.                 missing in files of release 0.5
     <drive>/votes/new              empty: the drive joined existing rings, and is stale unless a file says otherwise
     <recon_cache_path>/votes-<drive>-<datadir>
                                    <marker> <inode> <marker> <inode>            the last two <drive>/votes/<datadir>
@@ -20,6 +21,10 @@ emptied, and if it has a different file, it was restored from a copy. If the fir
 another drive. Without a record, the drive's own file is trusted. A drive with none of these files is untracked and
 counts as in sync. Other releases and Swift ignore these files.
 
+A stale partition is *held* if nothing shows that the drive has lost what was acknowledged in its place, as after the
+drive was copied or switched off for long. A drive that replaces another holds nothing, and neither does one hold a
+partition that the ring has just assigned to it (replication/losses/inheritance.py).
+
 An engine that has lost data replaces the drive's file with an empty one, under a lock on the directory.
 """
 
@@ -29,7 +34,7 @@ import errno
 import os
 import secrets
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -62,6 +67,7 @@ class SyncState:
     written_s: The wall-clock time of writing.
     arrived: The partitions that are moving to the drive (ring/moves.py), and whose sources are no longer needed.
     ring_version: The version of the ring that lists these moves.
+    held: The stale partitions that the drive holds, or None if that applies to all.
     """
 
     partitions: frozenset[str] = frozenset()
@@ -70,6 +76,7 @@ class SyncState:
     written_s: float = 0.0
     arrived: frozenset[str] = frozenset()
     ring_version: int = 0
+    held: frozenset[str] | None = None
 
     def arrived_under(self, ring_version: int | None) -> frozenset[str]:
         """Returns the partitions whose moves to the drive are complete. Another ring's moves prove nothing."""
@@ -132,6 +139,13 @@ class SyncStateStore:
         self._remembered_s = remembered_s
         self._known: dict[str, tuple[_File, SyncState]] = {}
 
+    @property
+    def datadir(self) -> str:
+        return self._datadir
+
+    def drive_path(self, drive: str) -> str:
+        return f"{self._drives}/{drive}"
+
     def has(self, drive: str, partition: str) -> bool:
         """Returns whether the drive is in sync for a partition, as numbered by the sync state itself."""
         ballot = self.ballot(drive)
@@ -155,6 +169,29 @@ class SyncStateStore:
         if known is None or known[0] != (found.st_ino, found.st_mtime_ns):
             return self._read(drive)
         return known[1]
+
+    def unheld(self, drive: str, partitions: Collection[int], power: int) -> list[int]:
+        """Returns those of some partitions that are neither in sync nor held. Blocks. Raises OSError."""
+        if not partitions or (history := self._history(drive)) is None:
+            return []
+        return [each for each in partitions if not history.has_partition(each, power)]
+
+    def _history(self, drive: str) -> SyncState | None:
+        """Returns a state whose `partitions` are the in-sync and the held ones, or None if all are held."""
+        if self.is_replacement(drive):
+            return NONE
+        if (parsed := self._parsed(drive)) is not None:
+            state = parsed[0]
+            return None if state.held is None else replace(state, partitions=state.partitions | state.held)
+        is_added = self._origin(drive) and self._recorded(drive) is None and not presence.lexists(self._path(drive))
+        return NONE if is_added else None
+
+    def hold_all(self, fs: Fs, drive: str, count: int, replacing: _File) -> None:
+        """Records that the drive holds every partition of a ring with `count` of them. See write()."""
+        state = self.ballot(drive) or NONE
+        if state.count != count:
+            state = SyncState(state.under(count), count)
+        self.write(fs, drive, replace(state, held=frozenset(map(str, range(count))) - state.partitions), replacing)
 
     def version(self, drive: str) -> _File:
         """Returns a value that changes whenever the drive's file is replaced."""
@@ -196,6 +233,8 @@ class SyncStateStore:
         if ballot.arrived:
             text += f"{ballot.ring_version} {' '.join(sorted(ballot.arrived, key=int))}"
         text += "\n"
+        if ballot.held is not None:
+            text += f"{' '.join(sorted(ballot.held, key=int))}\n"
         text += _checksum_line(text)
         path = self._path(drive)
         fd, temporary = fs.open_temporary(os.path.dirname(path), prefix=f".{self._datadir}.")
@@ -283,13 +322,16 @@ class SyncStateStore:
         try:
             with open(self._path(drive), encoding="ascii") as file:
                 found = os.fstat(file.fileno())
-                lines, checksum = [file.readline() for _ in range(3)], file.read()
+                lines, rest = [file.readline() for _ in range(3)], file.readlines()
+            lines, checksum = lines + rest[:-1], "".join(rest[-1:])
             if checksum not in ("", _checksum_line("".join(lines))) or not lines[1].endswith("\n"):
                 return None
             mark, count, written_s = lines[0].split()
             partitions = frozenset(lines[1].split())
             version, *arrived = lines[2].split() or ["0"]
-            return SyncState(partitions, int(count), mark, float(written_s), frozenset(arrived), int(version)), found
+            held = frozenset(lines[3].split()) if lines[3:] else None
+            state = SyncState(partitions, int(count), mark, float(written_s), frozenset(arrived), int(version), held)
+            return state, found
         except OSError, ValueError:
             return None
 

@@ -120,7 +120,7 @@ def make_app(
     }
     if shards is not None:
         own[SHARD] = ShardingHandler(service, shards, ShardCopier(service.node, shards.peers, repair.sender.files))
-    app = service.node.app(handlers, replicating, {**repair.handlers, **own})
+    app = service.node.app(handlers, replicating, {**repair.handlers, **own}, repair.partitions.is_lost)
     for reports in filter(None, (service.reports, service.shard_reports)):
         app.resources.callback(reports.close)
     return app

@@ -67,11 +67,6 @@ def mark(fs: Fs, location: Location, loss: Loss) -> None:
         os.utime(_markers(fs, location).path(location.hash, name), ns=(now_ns, now_ns))
 
 
-def mark_unidentified(fs: Fs, device_path: str, datadir: str) -> None:
-    """Durably records that a drive has taken the place of one that had the only replicas of its databases."""
-    DamageMarkers(fs, device_path, datadir).add(UNKNOWN_HASH, [UNIDENTIFIED])
-
-
 def has_unidentified(fs: Fs, device_path: str, datadir: str) -> bool:
     return UNIDENTIFIED in DamageMarkers(fs, device_path, datadir).of(UNKNOWN_HASH)
 

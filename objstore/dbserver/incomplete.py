@@ -24,6 +24,8 @@ from objstore.wire.sharding import SHARD
 
 FIRST_LOOK = "objstore.first_look"
 """The environ key of losses.look() for the request's database, if the server has already called it."""
+IS_LOST = "objstore.is_lost"
+"""The environ key that is set if the partition has lost more drives than it tolerates, and so may lack anything."""
 _OF_ROWS = frozenset({"UPDATE", account_update.MANY})
 _GUARDED = frozenset({"GET", "HEAD", "PUT", "POST", "DELETE", TIMES, SPREAD, CLAIM, FEED, SHARD, *_OF_ROWS})
 _ACCEPTED = {OF_ROWS: Loss.ROWS, OF_SETTINGS: Loss.SETTINGS}
@@ -49,7 +51,9 @@ def guarded(
         accepted = _accepted_loss(request, is_row=len(names) > name_count)
         # A request that accepts every loss, such as a row, needs its database only after a failure.
         database = None if accepted is Loss.SETTINGS else database_at(path, *names[:name_count])
-        if database is not None and losses.inspect(database, request.environ.get(FIRST_LOOK)) > accepted:
+        if database is not None and (
+            IS_LOST in request.environ or losses.inspect(database, request.environ.get(FIRST_LOOK)) > accepted
+        ):
             raise Damaged(subject)
         try:
             response = handler(request)

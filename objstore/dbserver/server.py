@@ -7,37 +7,34 @@ from __future__ import annotations
 
 import hashlib
 import logging
-from collections.abc import Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
 from objstore.config.cluster import Cluster
 from objstore.consistency import leases
 from objstore.consistency.leases import Leases
-from objstore.consistency.sync_state import NONE, SyncStateStore
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.limits import Limits
 from objstore.core.names import BackendPath
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
-from objstore.db import damage, losses
+from objstore.db import losses
 from objstore.db import metadata as meta
 from objstore.db.database import Database, Databases
 from objstore.db.kind import DatabaseKind
-from objstore.dbserver.incomplete import FIRST_LOOK, guarded
+from objstore.dbserver.incomplete import FIRST_LOOK, IS_LOST, guarded
 from objstore.dbserver.settings import DatabaseServerSettings
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import BackendApp, Handler
 from objstore.http.wsgi.drive_probe import DriveProbeHandler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.ring.moves import only_holder
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Reserve
-from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.guarded_devices import GuardedDevices
 from objstore.wire.consistency.lease import ABSENT_S, LEASE_S, LESSEE, leased, lessee_of
 from objstore.wire.consistency.times import (
@@ -129,20 +126,25 @@ class DatabaseServer:
         return account.startswith(self.settings.auto_create_account_prefix)
 
     def app(
-        self, handlers: Mapping[str, Handler], replicate: Handler, own_handlers: Mapping[str, Handler] | None = None
+        self,
+        handlers: Mapping[str, Handler],
+        replicate: Handler,
+        own_handlers: Mapping[str, Handler],
+        is_lost: Callable[[Database], bool],
     ) -> BackendApp:
         """Builds the server's WSGI application.
 
         handlers: The handlers by request method.
         replicate: The handler of REPLICATE.
         own_handlers: See BackendApp.
+        is_lost: Returns whether a stale replica's partition has lost more drives than it tolerates.
         """
-        own_handlers = {**(own_handlers or {}), PROBE: DriveProbeHandler(self.devices, self.settings.fallocate_reserve)}
+        own_handlers = {**own_handlers, PROBE: DriveProbeHandler(self.devices, self.settings.fallocate_reserve)}
         app = BackendApp(
             self.databases.kind.server,
-            {method: self._wrapped(method, handler) for method, handler in handlers.items()},
+            {method: self._wrapped(method, handler, is_lost) for method, handler in handlers.items()},
             {"REPLICATE": replicate},
-            own_handlers={method: self._wrapped(method, handler) for method, handler in own_handlers.items()},
+            own_handlers={method: self._wrapped(method, each, is_lost) for method, each in own_handlers.items()},
             replication_server=self.settings.replication_server,
             logger=self.databases.logger,
         )
@@ -150,11 +152,11 @@ class DatabaseServer:
         app.resources.callback(self.databases.close)
         return app
 
-    def _wrapped(self, method: str, handler: Handler) -> Handler:
+    def _wrapped(self, method: str, handler: Handler, is_lost: Callable[[Database], bool]) -> Handler:
         complete = guarded(method, handler, self.databases.kind.datadir, self.database, self.devices)
-        return self._with_sync_state(method, self._with_leases(method, complete))
+        return self._with_sync_state(method, self._with_leases(method, complete), is_lost)
 
-    def _with_sync_state(self, method: str, handler: Handler) -> Handler:
+    def _with_sync_state(self, method: str, handler: Handler, is_lost: Callable[[Database], bool]) -> Handler:
         """Wraps a handler so that it reports whether this replica is in sync, and the primaries
         (wire/consistency/times.py).
 
@@ -176,12 +178,9 @@ class DatabaseServer:
             is_in_sync, request.environ[FIRST_LOOK] = database.read_in_thread(
                 lambda: (self.votes.covers(path.device, hash_hex), losses.look(database))
             )
-            if not is_in_sync and self._has_only_replica(path.device, digest):
-                # The replicator marks a replaced drive too, but clients can arrive before its first pass.
-                if database.read_in_thread(self.votes.is_replacement, path.device):
-                    with disk_errors(path.device):
-                        self.databases.threads.run_short(database.location.device_path, self._mark_replaced, database)
-                del request.environ[FIRST_LOOK]
+            if not is_in_sync and is_lost(database):
+                request.environ[IS_LOST] = True
+                del request.environ[FIRST_LOOK]  # The drive may just have been marked.
             response = handler(request)
             if not is_in_sync:
                 response.headers |= STALE_HEADERS
@@ -189,20 +188,6 @@ class DatabaseServer:
             return response
 
         return respond
-
-    def _mark_replaced(self, database: Database) -> None:
-        """The drive also gets an empty sync state, or it would be marked again after its loss is accepted. Blocks."""
-        fs, location = self.databases.fs, database.location
-        version = self.votes.version(location.device)
-        if self.votes.is_replacement(location.device):
-            damage.mark_unidentified(fs, location.device_path, location.datadir)
-            with suppress(OSError):  # Another process has been first, or the next request tries again.
-                self.votes.write(fs, location.device, NONE, version)
-
-    def _has_only_replica(self, device: str, digest: bytes) -> bool:
-        ring = self.ring.find()
-        holder = None if ring is None else only_holder(ring, ring.partition(digest))
-        return holder is not None and holder.name == device
 
     def _primaries(self, digest: bytes) -> dict[str, str]:
         named, required = self.ring.named_primaries(digest)

@@ -23,6 +23,7 @@ from objstore.db import metadata as meta
 from objstore.http.client.api import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
+from objstore.peers.loss_query import query_losses
 from objstore.peers.node_client import Headers, NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.ring.model import ReplicaLocation
@@ -30,6 +31,7 @@ from objstore.runtime.net.listen import format_address
 from objstore.wire.replication import change_tokens, database_summaries
 from objstore.wire.replication import replicate_database as wire
 from objstore.wire.replication.database_summaries import PartitionDatabases
+from objstore.wire.replication.losses import LossQuery, LossReport
 from objstore.wire.replication.summaries import encode_request
 from objstore.wire.shard_range import ShardRange, shard_range_of
 
@@ -146,6 +148,10 @@ class DatabasePeers:
     def catch_up(self, node: ReplicaLocation, partition: int, headers: Headers, body: bytes) -> Reply | NodeFailure:
         """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
         return self._client.request(node, "REPLICATE", f"/{partition}", headers, body, answer_s=BACKFILL_TIMEOUT_S)
+
+    def losses(self, node: ReplicaLocation, query: LossQuery) -> LossReport | NodeFailure | None:
+        """Returns the peer's report on some partitions, or None if it does not support the request."""
+        return query_losses(self._client, node, query)
 
     def offer_items(
         self, place: DatabaseLocation, keys: Sequence[tuple[str, str, int]], first: int, last: int

@@ -7,10 +7,11 @@ from dataclasses import dataclass
 
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
+from objstore.peers.loss_query import query_losses
 from objstore.peers.node_client import Headers, NodeClient, Reply
 from objstore.ring.model import ReplicaLocation
 from objstore.wire.part_power import power_headers
-from objstore.wire.replication import change_tokens, losses, replicate_objects, summaries
+from objstore.wire.replication import change_tokens, replicate_objects, summaries
 from objstore.wire.replication.losses import LossQuery, LossReport
 from objstore.wire.replication.summaries import PartitionSummary
 from objstore.wire.request import of_policy
@@ -87,21 +88,11 @@ class ReplicateCalls:
 
     def losses(self, node: ReplicaLocation, policy_index: int, query: LossQuery) -> LossReport | NodeFailure | None:
         """Returns the peer's report of its damage markers, or None if it does not support the request."""
-        headers = [*self._subject(policy_index), ("Content-Type", losses.CONTENT_TYPE)]
-        response = self.client.request(
-            node, "REPLICATE", f"/{query.partitions[0]}", headers, query.encode(),
-            answer_bytes_max=replicate_objects.RESPONSE_BYTES,
-        )  # fmt: skip
-        if isinstance(response, NodeFailure):
-            return response
-        if not response.is_success and response.status != HTTPStatus.BAD_REQUEST:
-            return NodeFailure.of_status(node, response.status, "REPLICATE")
-        if response.headers.get("content-type") != losses.CONTENT_TYPE:
-            return None
-        try:
-            return LossReport.decode(response.body)
-        except ValueError as error:
-            return NodeFailure.of_lie(node, str(error))
+        return query_losses(self.client, node, query, self._subject(policy_index))
+
+    def losses_of(self, policy_index: int) -> Callable[[ReplicaLocation, LossQuery], LossReport | NodeFailure | None]:
+        """Returns losses() for one policy."""
+        return lambda node, query: self.losses(node, policy_index, query)
 
     def rehash(
         self, node: ReplicaLocation, policy_index: int, partition: str, suffixes: Sequence[str]

@@ -6,8 +6,9 @@ primaries.
 Each pass compares the sync state with the ring. A partition that is no longer assigned to the drive becomes stale,
 because the drive will have missed writes if the partition returns. A stale partition becomes in sync when all its other
 primaries have confirmed that the drive has everything that they have (wire/consistency/backfill.py). That is
-sufficient: every acknowledged write is on a majority, so if one replica has lost it, another has it. Whether the other
-primaries are in sync themselves does not matter, because data that none of them has exists nowhere.
+sufficient: every acknowledged write is on a majority, so if one replica has lost it, another has it. The others need
+not be in sync themselves. If too many of them have replaced lost drives, however, the partition stays stale until that
+loss is accepted (losses/inheritance.py).
 
 On an erasure-coded policy, the reconstructor takes the replicator's place, and decides by its own survey instead
 (object/passes/reconstruct/catch_up.py).
@@ -31,9 +32,10 @@ from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
+from objstore.replication.losses.inheritance import LossInheritance
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import ReplicaLocation, Ring
-from objstore.ring.moves import leaving_partitions, only_holder
+from objstore.ring.moves import leaving_partitions
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
@@ -77,7 +79,6 @@ class Backfill:
     """The backfill of one kind of data on this node's drives, in one process. Its methods may block on a drive.
 
     verify: Replaces the requests to the other members, for data that cannot be copied from them.
-    mark_loss: Is called with the name of a replaced drive that had the only replica of a partition.
     ring_age_s: Returns the time since the ring's file was put in place. It spares a restarted process the delay.
     """
 
@@ -90,11 +91,11 @@ class Backfill:
         *,
         verify: Verify | None = None,
         carry: Carry | None = None,
-        mark_loss: Callable[[str], None] | None = None,
+        inheritance: LossInheritance | None = None,
         ring_age_s: Callable[[], float] = float,
     ) -> None:
         self._ring_age_s = ring_age_s
-        self._mark_loss = mark_loss
+        self._inheritance = inheritance
         self._sync_states = votes
         self._fs = fs
         self._clock = clock
@@ -124,16 +125,17 @@ class Backfill:
             self._arriving[own] = frozenset(str(each) for each, move in ring.moves.items() if move.destination == own)
         kept = assigned | self._leaving[own] if self._leaving[own] else assigned
         version, known = self._sync_states.version(drive), self._sync_states.ballot(drive)
-        is_alone = ((holder := only_holder(ring, int(each))) is not None and holder.id == own for each in kept)
-        if self._mark_loss is not None and self._sync_states.is_replacement(drive) and any(is_alone):
-            self._mark_loss(drive)
         # A drive without a sync state continues to count as in sync, except for the partitions that are moving to it.
         has = kept - self._arriving[own] if known is None else known.under(ring.partition_count) & kept
         arrived = frozenset() if known is None else known.arrived_under(ring.version) & self._arriving[own]
-        wanted = has, arrived, ring.partition_count
-        is_same = known is not None and wanted == (known.partitions, known.arrived, known.count)
+        stale = kept - has
+        held = stale.difference(map(str, self._sync_states.unheld(drive, [*map(int, stale)], ring.part_power)))
+        if known is None or known.held is None:
+            held -= self._arriving[own]
+        wanted = has, arrived, ring.partition_count, held
+        is_same = known is not None and wanted == (known.partitions, known.arrived, known.count, known.held)
         if known is None or not is_same or not self._is_fresh(known) or self._sync_states.lacks_record(drive):
-            state = SyncState(has, ring.partition_count, arrived=arrived, ring_version=ring.version or 0)
+            state = SyncState(has, ring.partition_count, arrived=arrived, ring_version=ring.version or 0, held=held)
             known = self._sync_states.write(self._fs, drive, state, version)
         if not has >= assigned:
             return StalePartitions(ring, own, known.mark, sorted(map(int, assigned - has)))
@@ -153,18 +155,24 @@ class Backfill:
             # An earlier process may have ended the first round just before this one began.
             since_s = max(self._ring_since_s, self._in_sync_since_s.get(lacking.own, since_s))
         if self._clock.monotonic() - since_s < RING_KNOWN_S:
+            for batch in _batches(lacking.partitions):
+                self._unvouched(drive, lacking, batch, on_drive)  # A loss is marked without delay.
             return left
         for batch in _batches(lacking.partitions):
-            confirmed = frozenset(map(str, self._verify(lacking, batch)))
+            verified = self._verify(lacking, batch)
+            # This comes second, because a member may be replaced just before it confirms.
+            confirmed = frozenset(map(str, verified - self._unvouched(drive, lacking, batch, on_drive)))
             version, known = on_drive(self._sync_states.version, drive), on_drive(self._sync_states.ballot, drive)
             if known is None or known.mark != mark:
-                break  # The drive has been replaced, and the data went to its predecessor.
+                break  # The drive has inherited a loss, or it has been replaced and the data went to its predecessor.
             if not confirmed:
                 continue
             if lacking.is_second_round:
                 known = replace(known, arrived=known.arrived | confirmed, ring_version=lacking.ring.version or 0)
             else:
-                known = replace(known, partitions=known.partitions | confirmed)
+                known = replace(
+                    known, partitions=known.partitions | confirmed, held=known.held and known.held - confirmed
+                )
             mark = on_drive(self._sync_states.write, self._fs, drive, known, version).mark
             if not lacking.is_second_round:
                 self._in_sync_since_s[lacking.own] = self._clock.monotonic()
@@ -173,6 +181,15 @@ class Backfill:
             return left
         _log.info("drive=%s stale partitions=%d of %d", drive, left, len(lacking.partitions))
         return left or len(self._arriving[lacking.own])
+
+    def _unvouched(
+        self, drive: str, lacking: StalePartitions, partitions: Sequence[int], on_drive: Callable[..., Any]
+    ) -> set[int]:
+        """Returns the partitions of which more replicas may be lost than they tolerate."""
+        if self._inheritance is None:
+            return set()
+        verdicts = self._inheritance.examine(drive, lacking.ring, partitions, on_drive)
+        return verdicts.lost | verdicts.undecided
 
     def _fetched(self, lacking: StalePartitions, partitions: Sequence[int]) -> set[int]:
         """Requests these partitions from every other member, and returns those that all members confirm."""

@@ -14,7 +14,7 @@ from itertools import zip_longest
 from typing import Any
 
 from objstore.ring.lookup import primary_ids
-from objstore.ring.model import Device, InvalidRing, Move, ReplicaLocation, Ring, Row
+from objstore.ring.model import Device, InvalidRing, Move, Ring, Row
 
 KEY = "objstore_moves"
 
@@ -53,11 +53,6 @@ def moves_between(before: Ring, after: Ring, unfinished: Mapping[int, Move]) -> 
 def leaving_partitions(ring: Ring, device_id: int) -> list[int]:
     """Returns the partitions that are moving away from a drive, which is still one of their members."""
     return [partition for partition, move in ring.moves.items() if move.source == device_id]
-
-
-def only_holder(ring: Ring, partition: int) -> ReplicaLocation | None:
-    """Returns the drive with all writes of a partition that has one replica. During a move, that is its source."""
-    return ring.members(partition)[-1] if len(ring.primaries(partition)) == 1 else None
 
 
 def moves_fields(moves: Mapping[int, Move]) -> dict[str, object]:

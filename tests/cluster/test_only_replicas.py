@@ -81,7 +81,7 @@ def test_a_drive_that_is_replaced_during_its_move_keeps_its_loss_until_that_is_a
         cluster.stop()
 
         cluster.start()
-        until(lambda: list(drive.glob("damaged/objects/*/*/unidentified")), "the replicator has marked the objects")
+        until(lambda: list(drive.parent.glob("*/damaged/objects/*/*/unidentified")), "the objects are marked")
         until(lambda: objstore("check", root, "--accept-loss", "--yes")[0] == 0, "the loss is accepted")
         until(lambda: objstore("drive", "remove", root, "n1", "d1", "--yes")[0] == 0, "the move has ended", 600, 5)
         client = Client(cluster.address, Signer("admin:admin", cluster.key()))
@@ -117,3 +117,28 @@ def test_the_plan_names_the_writes_that_a_returning_drive_undoes(tmp_path):
         assert objstore("check", root, "--repair")[0] != 0
         assert "an unknown number of listings and objects" in objstore("status", root)[1]
         until(has_plan, "the plan names the undone writes")
+
+
+def test_the_destinations_of_a_drained_and_removed_drive_inherit_its_loss(tmp_path):
+    with closing(Cluster(tmp_path / "c", nodes=2, replicas=1)) as cluster:
+        root = cluster.start().directory.root
+        client = Client(cluster.address, Signer("admin:admin", cluster.key()))
+        keys = [f"{bucket}/key" for bucket in BUCKETS]
+        assert statuses(client, "PUT", BUCKETS) == statuses(client, "PUT", keys) == {200}
+        until(lambda: len(list(root.glob("cache/*/votes-*"))) == 6, "the nodes have records of the drives")
+        cluster.stop()
+        shutil.rmtree(cluster.device_path("n2"))
+        drive = cluster.device_path("n2").name
+        assert objstore("drive", "drain", root, "n2", drive, "--yes")[0] == 0
+        code, plan = objstore("drive", "remove", root, "n2", drive, "--lost", "--yes")[:2]
+        assert code == 0 and "is lost, and gets 503" in plan
+
+        cluster.start()
+        client = Client(cluster.address, Signer("admin:admin", cluster.key()))
+        assert {503} <= statuses(client, "HEAD", keys) <= {200, 503}
+        until(lambda: len(list(root.glob("nodes/*/*/damaged/*/*/*/unidentified"))) == 3, "the other drive is marked")
+        assert "an unknown number of listings and objects" in objstore("status", root)[1]
+        assert {client.ask("PUT", f"/{key}", headers={"If-None-Match": "*"}).status for key in keys} <= {412, 503}
+        until(lambda: objstore("check", root, "--accept-loss", "--yes")[0] == 0, "the loss is accepted", 200, 5)
+        assert statuses(client, "HEAD", keys) == {200, 404}
+        cluster.assert_no_traceback()

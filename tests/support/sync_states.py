@@ -8,6 +8,13 @@ from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
 
 
+def make_stale(drive, datadirs=("accounts", "containers", "objects")):
+    """Makes a drive stale without any sign that it has replaced another, as damaged sync states do."""
+    Fs().make_directories(f"{drive}/votes")
+    for datadir in datadirs:
+        Fs().replace_file(f"{drive}/votes/{datadir}", b"")
+
+
 def backfill(directory, node, now_s, *, rounds=2, withheld=lambda ring_name, partition: False):
     """Runs the real backfill on a node's drives, with peers that confirm every partition that is not withheld."""
     for server in scan_servers(directory):

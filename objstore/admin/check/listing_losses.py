@@ -72,10 +72,11 @@ def _nameless(
     text = "It listed nothing that still exists. Its name gets 404 instead of 503, and can be created again."
     if hash_hex == UNKNOWN_HASH:
         noun = "accounts" if datadir == "accounts" else "buckets"
-        item, detail = f"listings of unknown {noun}", "a replaced drive had their only replicas"
+        item, detail = f"listings of unknown {noun}", "more of their drives were lost than they tolerate"
         text = (
-            f"The {noun} that this plan does not name get 404 instead of 503, and new ones can be created again. If "
-            f"an earlier drive has returned, its {noun} keep the rows and the settings that they had when it left."
+            f"The {noun} that this plan does not name get 404 instead of 503, and new ones can be created again. Those "
+            "with a remaining replica keep its rows and settings, which may lack the last changes. If an earlier drive "
+            f"has returned, its {noun} keep the rows and the settings that they had when it left."
         )
     subject, labels = CheckSubject(item=item), [each.drive.label for each in markers]
     if doubt := context.drives.doubt_about(ring_of_datadir(datadir), hash_hex):

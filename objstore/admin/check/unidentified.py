@@ -13,7 +13,7 @@ from functools import partial
 
 from objstore.admin.check.context import CheckContext, StepProgress
 from objstore.admin.check.copies import ObjectCopies, look_up
-from objstore.admin.check.drives import CONTAINER_RING
+from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, datadir_of
 from objstore.admin.check.findings import AcceptableLoss, CheckFinding, FindingKind
 from objstore.admin.check.listings import PAGE_ROWS, ListingState
 from objstore.admin.check.lost_writes import last_post, prepared_count
@@ -31,7 +31,6 @@ from objstore.admin.check.subjects import CheckSubject
 from objstore.consistency.quorum import majority, vouching_count
 from objstore.core.policy import Policy
 from objstore.core.timestamp import Timestamp
-from objstore.ring.moves import leaving_partitions
 from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 from objstore.storage.resolve import DATA, data_name, meta_name, tombstone_name
 from objstore.wire.check import CheckOperation, RowTimes
@@ -45,12 +44,15 @@ def identify_losses(context: CheckContext) -> Iterator[StepProgress]:
     drives, spool = context.drives, context.spool
     if context.options.bucket or spool.value("SELECT 1 FROM markers WHERE hash = ?", UNKNOWN_HASH) is None:
         return
+    for ring in (ACCOUNT_RING, CONTAINER_RING):
+        markers = read_markers(context, datadir_of(ring), [UNKNOWN_HASH])[UNKNOWN_HASH]
+        context.state.unidentified += [(ring, each.drive.label) for each in markers]
     for policy in drives.cluster.policies:
         markers = read_markers(context, policy.directory("objects"), [UNKNOWN_HASH])[UNKNOWN_HASH]
         if not (partitions := _unvouched(context, policy, markers)):
             continue
         context.state.unidentified += [(policy.ring_name, each.drive.label) for each in markers]
-        is_complete = spool.value(_LACKS_ROWS, UNKNOWN_HASH) is None
+        is_complete = spool.value(_LACKS_ROWS, UNKNOWN_HASH) is None and not _has_stale_listings(context)
         for (path,) in list(spool.rows("SELECT DISTINCT path FROM replicas WHERE path LIKE '%/%'")):
             if (listing := context.scanned(path)).is_listed and has_objects(listing.root):
                 for rows in _agreed_rows(context, listing):
@@ -67,7 +69,7 @@ def unidentified_finding(context: CheckContext, markers: Mapping[int, Sequence[D
     if not any(_unvouched(context, policy, markers.get(policy.index, ())) for policy in policies):
         detail = "the drive has lost a part of its log, and the backfill restores it from the others"
         return CheckFinding(FindingKind.DAMAGED_COPY, _SUBJECT, detail, labels, has_marker=True)
-    detail = "the drive was replaced or has lost a part of its log, and the listings cannot show all that was in it"
+    detail = "drives were replaced or have lost a part of their logs, and the listings cannot show all that they had"
     if context.drives.silent or context.options.bucket:
         return CheckFinding(FindingKind.UNREACHABLE, _SUBJECT, detail, labels, has_marker=True)
     text = (
@@ -78,14 +80,22 @@ def unidentified_finding(context: CheckContext, markers: Mapping[int, Sequence[D
     return CheckFinding(FindingKind.LOST, _SUBJECT, detail, labels, loss=loss, has_marker=True)
 
 
+def _has_stale_listings(context: CheckContext) -> bool:
+    """Returns whether so many replicas of some listings are being filled that a row may be on no majority."""
+    drives = context.drives
+    counts = Counter(each for own in drives.stale_partitions(CONTAINER_RING).values() for each in own)
+    ring = drives.ring(CONTAINER_RING)
+    return any(count >= majority(len(ring.primaries(partition))) for partition, count in counts.items())
+
+
 def _unvouched(context: CheckContext, policy: Policy, markers: Sequence[DriveMarkers]) -> set[int]:
     """Returns the stale partitions of these drives whose in-sync members do not have every acknowledged write.
 
-    Those that are moving away from these drives count as stale, because a source is never backfilled.
+    Those that are moving count as stale, because a source is never backfilled, and its destination waits for this step.
     """
     stale, ring = dict(context.drives.stale_partitions(policy.ring_name)), context.drives.ring(policy.ring_name)
     for drive in {each.drive for each in markers}.intersection(stale):
-        stale[drive] = stale[drive].union(leaving_partitions(ring, drive.id))
+        stale[drive] = stale[drive].union(each for each, move in ring.moves.items() if drive.id in move)
     counts = Counter(each for own in stale.values() for each in own)
 
     def is_vouched(partition: int) -> bool:

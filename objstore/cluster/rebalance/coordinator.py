@@ -32,7 +32,7 @@ from objstore.cluster.rebalance.changes import (
 from objstore.cluster.rebalance.device_changes import (
     ChangeRefused,
     affected_rings,
-    refuse_moving_only_replicas,
+    check_moving_only_replicas,
     unknown_target_message,
 )
 from objstore.cluster.rebalance.placement import RingPlacement, place
@@ -414,7 +414,7 @@ class RingCoordinator:
                 return _Decision(ChangePlan(snapshot.manifest.version, (), notes=(note,)), {}, ())
             refusals = [unknown_target_message(change, builders)]
         placed: dict[str, RingPlacement] = {}
-        arrived, now_s = [], self._now_s()
+        arrived, warnings, now_s = [], list[str](), self._now_s()
         for name in affected:
             builder, moves = builders[name], snapshot.moves[name]
             if has_arrived or (isinstance(change, Continue) and not builder.seconds_until_moves(now_s)):
@@ -423,7 +423,7 @@ class RingCoordinator:
                 # A partition has only one move at a time, however long ago that move began.
                 builder.hold(moves, now_s)
             try:
-                refuse_moving_only_replicas(name, builder, change, moves.values())
+                warnings += check_moving_only_replicas(builder, name, change, moves.values())
                 hold_replicas(builder, change, now_s)
                 rules = replace(RingRules.of(name, policies), wanted_replicas=snapshot.manifest.replicas.get(name, 0))
                 placed[name] = place(
@@ -431,7 +431,7 @@ class RingCoordinator:
                 )
             except ChangeRefused as error:
                 refusals += error.reasons
-        notes = dict.fromkeys(note for each in placed.values() for note in each.notes)
+        notes = dict.fromkeys([*warnings, *(note for each in placed.values() for note in each.notes)])
         changed = {name: each.builder for name, each in placed.items()}
         if isinstance(change, AddDrives):
             second_copy = SecondCopy(change, builders, policies, snapshot.manifest, usage, now_s)

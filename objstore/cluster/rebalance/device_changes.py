@@ -233,19 +233,27 @@ def _refuse_not_empty(
         )
 
 
-def refuse_moving_only_replicas(ring: str, builder: RingBuilder, change: DriveChange, moves: Iterable[Move]) -> None:
-    """Raises ChangeRefused if a change removes the source of a move that has the only replica.
+def check_moving_only_replicas(
+    builder: RingBuilder, ring: str, change: DriveChange, moves: Iterable[Move]
+) -> list[str]:
+    """Returns a note if a change removes the lost source of a move that has the only replica.
 
-    Such a drive may look empty because it has lost its data, and its move then waits until that is accepted.
+    Raises ChangeRefused if the drive is not declared lost. It may look empty because it has lost its data, and its move
+    then waits until that is accepted.
     """
-    if not isinstance(change, RemoveDrive | RemoveNode) or change.is_lost or builder.replicas > 1:
-        return
+    if not isinstance(change, RemoveDrive | RemoveNode) or builder.replicas > 1:
+        return []
     sources = {move.source for move in moves}
-    if moving := [device.device for device in affected_devices(ring, builder, change) if device.id in sources]:
-        raise ChangeRefused(
-            f"{change.node.name}/{moving[0]} has the only replicas of data that is still moving; keep the store "
-            "running until the move has ended; if objstore status reports a loss, that must be accepted first"
-        )
+    moving = [device.device for device in affected_devices(ring, builder, change) if device.id in sources]
+    if not moving:
+        return []
+    fact = f"{change.node.name}/{moving[0]} has the only replicas of data that is still moving"
+    if change.is_lost:
+        return [f"{fact}; what has not arrived is lost, and gets 503 until you run: objstore check --accept-loss"]
+    raise ChangeRefused(
+        f"{fact}; keep the store running until the move has ended; if objstore status reports a loss, that must be "
+        "accepted first"
+    )
 
 
 def partitions_below(builder: RingBuilder, needed: int, without: Iterable[Device]) -> int:

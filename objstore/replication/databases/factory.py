@@ -8,7 +8,6 @@ from typing import TypeVar
 
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.daemon.context import DaemonContext
-from objstore.db import damage
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.database import Databases
 from objstore.db.kind import DatabaseKind
@@ -22,6 +21,7 @@ from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.databases.sender import DatabaseSender, RowLimits
 from objstore.replication.databases.settings import AccountReplicatorSettings, ContainerReplicatorSettings
 from objstore.replication.horizon import horizon_tracker
+from objstore.replication.losses.inheritance import LossInheritance
 from objstore.replication.rsync_module import is_installed
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
@@ -58,10 +58,7 @@ def make_replicator(
     sync_states = SyncStateStore(
         surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age
     )
-
-    def mark_loss(device: str) -> None:
-        damage.mark_unidentified(databases.fs, f"{surroundings.devices.root}/{device}", kind.datadir)
-
+    inheritance = LossInheritance(sync_states, databases.fs, peers.losses)
     return DatabaseReplicator(
         name=surroundings.name,
         databases=databases,
@@ -85,7 +82,7 @@ def make_replicator(
         ),
         memory=settings.recon_directory,
         catching_up=Backfill(
-            sync_states, databases.fs, clock, peers.catch_up, mark_loss=mark_loss, ring_age_s=reloading.file_age_s
+            sync_states, databases.fs, clock, peers.catch_up, inheritance=inheritance, ring_age_s=reloading.file_age_s
         ),
         tracker=horizon_tracker(surroundings, kind.server, settings.reclaim_age, settings.conn_timeout),
     )

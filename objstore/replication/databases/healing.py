@@ -1,9 +1,10 @@
 """Ends the markers of incomplete replicas (db/damage.py), and passes on those that have no source.
 
 Every write that a replica has acknowledged is on a majority. The replica therefore has all of them again once it has
-received the database from so many intact, in-sync members that the remaining ones, including itself, are no majority.
-Of three replicas, both others are needed, because a write may have reached only one of them. Otherwise the marker stays
-until `objstore check --repair` has restored the rows. See doc/decisions/0084-lost-databases.md.
+received the database from so many intact members that the remaining ones, including itself, are no majority. A stale
+member counts unless it is blank (losses/inheritance.py). Of three replicas, both others are needed, because a write may
+have reached only one of them. Otherwise the marker stays until `objstore check --repair` has restored the rows. See
+doc/decisions/0084-lost-databases.md.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ class Refill(Enum):
     COMPLETE = auto()
     """The target has every acknowledged write."""
     NO_SOURCE = auto()
-    """All members have responded, but too few of them are intact and in sync."""
+    """All members have responded, but too few of them are intact and have not been replaced."""
     UNDECIDED = auto()
 
 
@@ -73,20 +74,43 @@ class DatabaseHealer:
 
     def backfill(self, database: Database, loss: Loss, ring: Ring, target: ReplicaLocation) -> Refill:
         """Gives a stale replica what a local, incomplete one has lost. If that has no source, it gets the marker."""
-        if not _is_settled(losses.marker_times(database)):
+        vouches = self._vouches(database, ring, target)
+        if vouches is None or not (vouches or _is_settled(losses.marker_times(database))):
             return Refill.UNDECIDED
-        result = self._refill(database, ring, target.id, False)
+        result = self._refill(database, ring, target.id, False, [target.id] * vouches)
         place = DatabaseLocation(target, _partition(database, ring), database.location.hash)
         if result is Refill.NO_SOURCE and not self._mark(place, loss, if_missing=False):
             return Refill.UNDECIDED
         return result
 
-    def _refill(self, database: Database, ring: Ring, target: int, trusts_swift: bool) -> Refill:
-        """trusts_swift: Counts the servers that cannot be asked to push, because their replicators have sent a file."""
+    def _vouches(self, database: Database, ring: Ring, target: ReplicaLocation) -> bool | None:
+        """Returns whether a stale replica has all that it has acknowledged, or None if it has not said so yet.
+
+        It shows that like any member, by pushing the database to another one.
+        """
+        partition = _partition(database, ring)
+        other = next(node for node in ring.members(partition) if node.id != target.id)
+        headers = backfill.database_headers(other.id, ring.part_power, database.location.hash)
+        reply = self.peers.catch_up(target, partition, headers, backfill.encode([partition]))
+        if isinstance(reply, NodeFailure):
+            return None
+        if not reply.is_success:
+            return False
+        confirmed = backfill.confirmed([partition], reply.headers, reply.body)
+        return confirmed is not None and (bool(confirmed) or None)
+
+    def _refill(
+        self, database: Database, ring: Ring, target: int, trusts_swift: bool, vouching: Sequence[int] = ()
+    ) -> Refill:
+        """Asks all other members to push the database to the drive `target`.
+
+        trusts_swift: Counts the servers that cannot be asked to push, because their replicators have sent a file.
+        vouching: The IDs of the drives that count without being asked.
+        """
         partition, hash_hex = _partition(database, ring), database.location.hash
         members = ring.members(partition)
         headers, body = backfill.database_headers(target, ring.part_power, hash_hex), backfill.encode([partition])
-        confirming, has_all_responses = set(), True
+        confirming, has_all_responses = set(vouching), True
         for node in (node for node in members if node.id != target):
             reply = self.peers.catch_up(node, partition, headers, body)
             if isinstance(reply, NodeFailure):
@@ -121,7 +145,7 @@ class DatabaseHealer:
 
 
 def includes_every_majority(members: Sequence[ReplicaLocation], drives: set[int]) -> bool:
-    """Returns whether some in-sync drives, given by their IDs, include a member of every write quorum.
+    """Returns whether some intact drives, given by their IDs, include a member of every write quorum.
 
     The destination of a move does not count, because earlier writes have not needed it.
     """

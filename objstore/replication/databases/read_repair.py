@@ -11,7 +11,6 @@ An incomplete replica cannot do that alone (healing.py).
 from __future__ import annotations
 
 import logging
-import os
 import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
@@ -37,10 +36,11 @@ from objstore.http.wsgi.response import Response
 from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.healing import DatabaseHealer, Refill
+from objstore.replication.databases.lost_partitions import LostPartitions
 from objstore.replication.databases.plan import PeerStatus
 from objstore.replication.databases.sender import DatabaseSender
 from objstore.replication.databases.summaries import SummaryReader
-from objstore.ring.model import ReplicaLocation, Ring
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.wire.consistency import backfill
@@ -77,6 +77,7 @@ class DatabaseRepairHandlers:
     node: DatabaseServer
     sender: DatabaseSender
     segments: int
+    partitions: LostPartitions
     _in_background: set[tuple[Database, int]] = field(default_factory=set)
 
     @classmethod
@@ -85,7 +86,7 @@ class DatabaseRepairHandlers:
             ConnectionPool(current_identity()), conn_timeout_s=_CONNECT_S, node_timeout_s=PEER_TIMEOUT_S
         )
         sender = DatabaseSender(peers, DatabaseFileSender(peers), node.policies, node.clock, secrets=node.secrets)
-        return cls(node, sender, 3 if node.databases.kind.server == "account" else 4)
+        return cls(node, sender, 3 if node.databases.kind.server == "account" else 4, LostPartitions(node, peers))
 
     @property
     def handlers(self) -> Mapping[str, Handler]:
@@ -148,8 +149,9 @@ class DatabaseRepairHandlers:
             self._in_background.discard((database, node.id))
 
     def replicating(self, replicate: Handler) -> Handler:
-        """Returns a REPLICATE handler that also serves backfill requests and requests for summaries."""
+        """Returns a REPLICATE handler that also serves backfill requests, and queries of summaries and losses."""
         other = SummaryReader(self.node.databases, self.node.clock).replicating(self.node.devices, replicate)
+        other = self.partitions.replicating(other)
         return lambda request: self.catch_up(request) if backfill.is_request(request.header) else other(request)
 
     def catch_up(self, request: Request) -> Response:
@@ -166,7 +168,8 @@ class DatabaseRepairHandlers:
             return unless_stalled(partial(self._refill, device_path, partitions[0], hash_hex, target), check)
         databases = self.node.databases
         copied = databases.threads.run(device_path, _copies_by_partition, device_path, databases.kind.datadir, power)
-        if ring is not None and ring.moves and databases.threads.run(device_path, self._has_lost, device_path, ring):
+        has_lost = partial(damage.has_unidentified, databases.fs, device_path, databases.kind.datadir)
+        if ring is not None and ring.moves and databases.threads.run(device_path, has_lost):
             # The destination of a move would deny the lost databases, so the move waits until their loss is accepted.
             partitions = [each for each in partitions if each not in ring.moves]
         for partition in partitions:
@@ -179,25 +182,26 @@ class DatabaseRepairHandlers:
                 break
         return _confirming(done)
 
-    def _has_lost(self, device_path: str, ring: Ring) -> bool:
-        """Returns whether a drive has unidentified losses, even if it has not been marked yet. Blocks."""
-        databases = self.node.databases
-        is_unmarked = ring.replica_count < 2 and self.node.votes.is_replacement(os.path.basename(device_path))
-        return is_unmarked or damage.has_unidentified(databases.fs, device_path, databases.kind.datadir)
-
     def _refill(self, device_path: str, partition: int, hash_hex: str, target: int) -> Response:
         """Pushes one database to an incomplete replica. Raises BadRequest or Damaged."""
         if not on_disk.is_hash(hash_hex):
             raise BadRequest(f"{backfill.DATABASE}: expected a hash")
         database, nodes = self.node.databases.at(device_path, str(partition), hash_hex), self.node.ring.drives([target])
         # A replica that finishes its backfill during the push must not vouch for what it has read before.
-        is_in_sync = database.read_in_thread(self.node.votes.covers, database.location.device, hash_hex)
+        vouches = database.read_in_thread(self._vouches, database)
         if losses.inspect(database):
             raise Damaged("The database")
-        if not is_in_sync:
+        if not vouches:
             return Response(HTTPStatus.CONFLICT, STALE_HEADERS)
         is_pushed = bool(nodes) and self._push_whole(database, nodes[0], partition)
         return _confirming([partition] if is_pushed and not losses.inspect(database) else [])
+
+    def _vouches(self, database: Database) -> bool:
+        """Returns whether the drive is in sync, or is stale but has kept this database. Blocks."""
+        location, ring = database.location, self.node.ring.find()
+        if self.node.votes.covers(location.device, location.hash):
+            return True
+        return ring is not None and bool(location.files()) and not self.partitions.is_blank(location, ring)
 
     def _push_partition(
         self, node: ReplicaLocation, device_path: str, partition: int, power: int, copied: Iterable[str], until_s: float

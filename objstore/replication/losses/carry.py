@@ -1,12 +1,7 @@
 """The part of a backfill that concerns lost writes. Without it, the filled drive would deny that they were made.
 
 The drive adopts the markers of the other members, before and after it gets their objects: a write may be lost, or be
-restored, in between.
-
-A drive that has lost writes without knowing which recovers from the other members like any stale one. If too few of
-them are in sync to have every acknowledged write, the partition stays stale, so that reads are compared with the
-listings (proxy/policy_types/listing_witness.py). That lasts until `objstore check` has marked the lost objects. A
-replaced drive that had the only replica of a partition counts as such a drive.
+restored, in between. Losses without a name are the subject of inheritance.py.
 """
 
 from __future__ import annotations
@@ -25,7 +20,6 @@ from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.backfill import StalePartitions, Verify, by_node
 from objstore.replication.fragments.plan import index_of
 from objstore.replication.losses.local import LocalLosses
-from objstore.ring.model import ReplicaLocation
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.wire.replication.losses import LossQuery, LossReport
 
@@ -50,11 +44,10 @@ class LossCarrier:
             before = self._adopt(local, lacking, partitions)
             confirmed = sorted(verify(lacking, partitions))
             after = self._adopt(local, lacking, confirmed)
-            is_own = self.threads.run(local.device, lambda: local.has_unidentified)
         except DomainError as error:
             raise OSError(str(error)) from None
         reports = {number: report for number, report in after.items() if number in before}
-        return {each for each in confirmed if self._is_accounted_for(lacking, each, reports, is_own)}
+        return {each for each in confirmed if self._has_heard_enough(lacking, each, reports)}
 
     def _adopt(self, local: LocalLosses, lacking: StalePartitions, partitions: Sequence[int]) -> dict[int, LossReport]:
         """Returns the last report of each member that has responded, by drive ID."""
@@ -77,20 +70,13 @@ class LossCarrier:
                 reports[node.id] = report
         return reports
 
-    def _is_accounted_for(
-        self, lacking: StalePartitions, partition: int, reports: Mapping[int, LossReport], has_unidentified: bool
-    ) -> bool:
+    def _has_heard_enough(self, lacking: StalePartitions, partition: int, reports: Mapping[int, LossReport]) -> bool:
         members = lacking.ring.members(partition)
         slots, others = replica_slots_of(members), [each for each in members if each.id != lacking.own]
         heard = [each for each in others if each.id in reports]
         in_sync = slots.touched(each.index or 0 for each in heard if partition not in reports[each.id].stale)
-        if len(in_sync) >= vouching_count(slots.count, self.scheme):
-            return len(heard) == len(others) or self.scheme is not None
-
-        def is_doubtful(member: ReplicaLocation) -> bool:
-            return reports[member.id].has_unidentified and partition in reports[member.id].stale
-
-        return len(heard) == len(others) and not has_unidentified and not any(map(is_doubtful, heard))
+        is_vouched = self.scheme is not None and len(in_sync) >= vouching_count(slots.count, self.scheme)
+        return is_vouched or len(heard) == len(others)
 
 
 def _own_index(lacking: StalePartitions, hash_hex: str) -> int:

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from itertools import islice
 
 from objstore.consistency.sync_state import SyncStateStore
-from objstore.core.errors import DomainError
 from objstore.core.part_power import partition_at
+from objstore.replication.losses.inheritance import drive_report
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -51,20 +51,14 @@ class LocalLosses:
         return ObjectNames(live.names, [*lost_names(live, marked), *marked.intersection([UNREADABLE])])
 
     def report(self, query: LossQuery, sync_states: SyncStateStore) -> LossReport:
-        def stale() -> set[int]:
-            state = sync_states.ballot(self.device)
-            return {
-                each for each in query.partitions if state is not None and not state.has_partition(each, self.power)
-            }
-
-        before, partitions = stale(), set(query.partitions)
+        before, partitions = drive_report(sync_states, self.markers, self.device, query), set(query.partitions)
         wanted = (each for each in self.marked(query.after) if partition_at(each, self.power) in partitions)
         hashes = query.hashes or list(islice(wanted, ITEMS_MAX))
         objects = {each: self.names(each) for each in hashes}
         is_complete = bool(query.hashes) or len(hashes) < ITEMS_MAX
-        # A replaced drive gets its marker in its replicator's first pass, which another drive's backfill may precede.
-        has_unidentified = sync_states.is_replacement(self.device) or self.has_unidentified
-        return LossReport(sorted(before | stale()), has_unidentified, objects, is_complete)
+        after = drive_report(sync_states, self.markers, self.device, query)
+        stale, blank = sorted({*before.stale, *after.stale}), sorted({*before.blank, *after.blank})
+        return LossReport(stale, objects, is_complete, blank)
 
     def adopt(self, objects: Iterable[tuple[str, ObjectNames, int]]) -> None:
         """Marks the writes that other members have lost, unless this drive has them.
@@ -75,14 +69,6 @@ class LocalLosses:
             if names.marked:
                 own = [with_index(name, index) for name in names.marked]
                 self.markers.add(hash_hex, lost_names(self.live(hash_hex), [*own, *self.markers.of(hash_hex)]))
-
-
-def mark_unidentified(devices: Devices, fs: Fs, policy_index: int, device: str) -> None:
-    """Records that a drive has lost writes without knowing which. Raises OSError."""
-    try:
-        DriveDirectories(devices.path(device)).markers(fs, policy_index).add(UNKNOWN_HASH, [UNIDENTIFIED])
-    except DomainError as error:
-        raise OSError(str(error)) from None
 
 
 def local_losses(engine: Engine, devices: Devices, fs: Fs, policy_index: int, device: str, power: int) -> LocalLosses:

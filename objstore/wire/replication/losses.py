@@ -1,4 +1,6 @@
-"""The query of a drive's damage markers for objects (storage/losses.py). Pure. See doc/formats/damage.md.
+"""The query of a drive's losses. Pure. See doc/formats/damage.md.
+
+An object server also reports its damage markers (storage/losses.py). An account or a container server reports none.
 
     > REPLICATE /device/partition                            the first of the partitions
     > Content-Type: application/x-objstore-losses
@@ -65,14 +67,14 @@ class ObjectNames(NamedTuple):
 
 class LossReport(NamedTuple):
     """stale: Those of the query's partitions for which the drive is not in sync.
-    has_unidentified: The drive has lost writes, and does not know which.
     is_complete: No further marked object follows those in `objects`.
+    blank: Those of the stale partitions for which it cannot vouch (replication/losses/inheritance.py).
     """
 
     stale: Sequence[int] = ()
-    has_unidentified: bool = False
     objects: Mapping[str, ObjectNames] = {}
     is_complete: bool = True
+    blank: Sequence[int] = ()
 
     def encode(self) -> bytes:
         return json.dumps(self, separators=(",", ":")).encode()
@@ -81,12 +83,13 @@ class LossReport(NamedTuple):
     def decode(cls, body: bytes) -> LossReport:
         """Raises ValueError."""
         try:
-            stale, has_unidentified, objects, is_complete = json.loads(body)
+            stale, objects, is_complete, blank = json.loads(body)
             named = {
                 each: ObjectNames(*(_matching(_NAME, names) for names in objects[each]))
                 for each in _matching(_HASH, objects)
             }
-            return cls([*map(int, stale)], bool(has_unidentified), named, bool(is_complete) or not named)
+            is_complete = bool(is_complete) or not named
+            return cls([*map(int, stale)], named, is_complete, [*map(int, blank)])
         except _MALFORMED as error:
             raise ValueError(f"not a report of losses: {error}") from None
 

@@ -17,6 +17,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
 from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import FILES, Away, StorageNodes, forget_settings
+from tests.support.sync_states import make_stale
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
 
@@ -120,9 +121,9 @@ def test_it_does_not_before_all_others_have_brought_what_they_have(nodes, proxy,
 
 @pytest.mark.long
 @KINDS
-def test_where_all_have_lost_something_what_is_left_counts(nodes, proxy, kind, hurt):
+def test_where_all_are_stale_what_is_left_counts(nodes, proxy, kind, hurt):
     for number in hurt[::2]:
-        mark_stale(Fs(), nodes.device_root(number) / f"sd{number}")
+        make_stale(nodes.device_root(number) / f"sd{number}")
     assert shown(proxy, kind) == WHOLE[kind]
 
 
@@ -170,7 +171,7 @@ CHANGES = {
 @pytest.mark.parametrize("change, status", CHANGES.values(), ids=CHANGES)
 def test_a_write_needs_a_majority_that_would_know_of_something_later(nodes, proxy, kind, hurt, change, status):
     for number in hurt[::2]:
-        mark_stale(Fs(), nodes.device_root(number) / f"sd{number}")
+        make_stale(nodes.device_root(number) / f"sd{number}")
     assert change(proxy) == status  # All of them together know.
     nodes.unplug(hurt[2])
     assert change(proxy) == 503

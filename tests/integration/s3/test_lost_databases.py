@@ -4,21 +4,21 @@ import json
 import os
 import shutil
 from contextlib import ExitStack, closing
-from functools import partial
 from pathlib import Path
 
 import pytest
 
 from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.consistency.sync_state import mark_stale
 from objstore.core.timestamp import Timestamp
-from objstore.db import damage, losses, second_copy
+from objstore.db import losses, second_copy
 from objstore.db.damage import Loss
 from objstore.db.merge import ObjectRow
 from objstore.middleware.limits.account_quotas import AccountQuotas
 from objstore.proxy.filter_services import bucket_names
 from objstore.replication.databases import healing
 from objstore.ring.reload import ReloadingRing
+from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency import backfill
 from tests.integration.s3.test_snapshots import Bucket
@@ -503,13 +503,10 @@ def test_earlier_formats_get_no_copies_and_lowering_removes_them(make):
     assert not Path(drive, second_copy.DIRECTORY).exists()
 
 
-@pytest.mark.parametrize("is_marked", [True, False])
-def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, monkeypatch, is_marked):
+def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, monkeypatch):
     world = make(1, replicas=1)
     source, peers = world.node(A), world.replicas["container"].replicator(0).sender.peers
-    mark = partial(damage.mark_unidentified, Fs(), world.database().location.device_path, "containers")
-    if is_marked:
-        mark()
+    DamageMarkers(Fs(), world.database().location.device_path, "containers").add(UNKNOWN_HASH, [UNIDENTIFIED])
     ring = move_to_new_drive(world.nodes, "container")
     monkeypatch.setattr(ReloadingRing, "file_age_s", lambda ring: 3600.0)
     world.nodes.stop(0)
@@ -521,9 +518,6 @@ def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, 
         reply = peers.catch_up(source, moving[0], headers, backfill.encode(moving))
         return sorted(backfill.confirmed(moving, reply.headers, reply.body))
 
-    with monkeypatch.context() as patch:
-        patch.setattr(SyncStateStore, "is_replacement", lambda *_: not is_marked)
-        assert confirmed() == []
-    mark()
+    assert confirmed() == []
     accept_all_losses(world.nodes.directory)
     assert confirmed() == moving

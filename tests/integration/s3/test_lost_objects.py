@@ -21,6 +21,7 @@ from objstore.replication.losses.local import LocalLosses
 from objstore.ring.formats.ring_file import load
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
+from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
@@ -130,7 +131,10 @@ class World:
         for directory in ("objects", "damaged"):
             shutil.rmtree(self.drive(member) / directory, ignore_errors=True)
         shutil.rmtree(self.drive(member) / "votes", ignore_errors=True)
-        mark_stale(Fs(), self.drive(member))
+        states = SyncStateStore(
+            self.drive(member).parent, self.nodes.directory / "no records", "objects", SystemClock()
+        )
+        states.write(Fs(), self.drive(member).name, SyncState(held=frozenset()))
 
     def repair(self, rounds=2):
         """Returns the counts of the last round."""
@@ -360,15 +364,15 @@ def test_a_move_waits_until_the_check_has_identified_the_lost_writes_of_its_sour
     assert (store.markers(0).of(UNKNOWN_HASH), store.get()) == ([], DAMAGED)
 
 
-def test_a_replaced_drive_reports_unknown_losses_before_it_is_marked(world, tmp_path):
+def test_a_replaced_drive_reports_that_it_is_blank_before_it_is_marked(world, tmp_path):
     store = world("single")
     states = SyncStateStore(store.drive(0).parent, tmp_path, "objects", SimClock())
     local = LocalLosses(store.engine(0), store.markers(0), store.drive(0).name, 0, store.ring.part_power)
     query = LossQuery(local.power, [store.partition])
     states.write(Fs(), local.device, SyncState())
-    assert not local.report(query, states).has_unidentified
+    assert not local.report(query, states).blank
     mark_stale(Fs(), store.drive(0))
-    assert local.report(query, states).has_unidentified
+    assert local.report(query, states).blank == [store.partition]
 
 
 def test_the_listing_shows_a_lost_deletion(world):

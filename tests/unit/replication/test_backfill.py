@@ -1,7 +1,6 @@
 """Backfill of a stale drive (replication/backfill.py), with scripted peers."""
 
 import shutil
-from array import array
 
 import pytest
 
@@ -10,7 +9,7 @@ from objstore.http.client.api import PeerTimedOut
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.replication.backfill import RING_KNOWN_S, Backfill
-from objstore.ring.model import Move, Ring
+from objstore.ring.model import Move
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency import backfill
 from tests.support.clock import SimClock
@@ -220,22 +219,3 @@ def test_a_pass_does_not_overwrite_the_mark_of_an_engine_that_has_just_lost_data
         patch.setattr(node.votes, "ballot", read_before_the_loss)
         node.run_pass()
     assert node.has() == set()
-
-
-@pytest.mark.parametrize(
-    ("replicas", "rows", "move", "is_lost"),
-    [
-        (1, [[OWN, 1]], None, True),
-        (1, [[1, 1]], Move(OWN, 1), True),
-        (1, [[OWN, 1]], Move(1, OWN), False),
-        (2, [[OWN, 1], [1, OWN]], None, False),
-    ],
-    ids=["the only replica", "the source of a move", "its destination", "one of two replicas"],
-)
-def test_a_replaced_drive_is_a_loss_if_no_other_has_all_its_writes(node, replicas, rows, move, is_lost):
-    shape, marked = make_ring(devices=2, replicas=replicas, part_power=1), []
-    ring = Ring(shape.header, [array("H", row) for row in rows], shape.devices, {0: move} if move else {})
-    shutil.rmtree(node.drive)
-    node.drive.mkdir()
-    Backfill(node.votes, Fs(), node.clock, node.peers, mark_loss=marked.append).lacking("d1", ring, OWN)
-    assert marked == ["d1"] * is_lost

@@ -26,6 +26,7 @@ from objstore.replication.backfill import Backfill
 from objstore.replication.fragments.containers import ContainerChecks
 from objstore.replication.horizon import horizon_tracker
 from objstore.replication.losses.carry import LossCarrier
+from objstore.replication.losses.inheritance import LossInheritance
 from objstore.replication.losses.local import local_losses
 from objstore.replication.objects.drive_source import BandwidthLimit
 from objstore.replication.objects.ssync_sender import SsyncSender
@@ -67,9 +68,11 @@ def factory(context: DaemonContext[ObjectReconstructorSettings]) -> ObjectRecons
         datadir = policy_directory("objects", policy_index)
         states = SyncStateStore(devices.root, settings.recon_directory, datadir, clock, settings.reclaim_age)
         local = partial(local_losses, transfers.engines[policy_index], devices, fs, policy_index)
-        carry = LossCarrier(local, ReplicateCalls(client, rings.part_power), transfers.threads, schemes[policy_index])
+        calls, scheme = ReplicateCalls(client, rings.part_power), schemes[policy_index]
+        carry = LossCarrier(local, calls, transfers.threads, scheme)
+        inheritance = LossInheritance(states, fs, calls.losses_of(policy_index), scheme)
         verify, ring_age_s = CatchUpCheck(transfers, policy_index, clock), partial(rings.file_age_s, policy_index)
-        return Backfill(states, fs, clock, verify=verify, carry=carry, ring_age_s=ring_age_s)
+        return Backfill(states, fs, clock, verify=verify, carry=carry, inheritance=inheritance, ring_age_s=ring_age_s)
 
     return ObjectReconstructor(
         transfers,

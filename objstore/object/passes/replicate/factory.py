@@ -21,7 +21,8 @@ from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.backfill import Backfill
 from objstore.replication.horizon import horizon_tracker
 from objstore.replication.losses.carry import LossCarrier
-from objstore.replication.losses.local import local_losses, mark_unidentified
+from objstore.replication.losses.inheritance import LossInheritance
+from objstore.replication.losses.local import local_losses
 from objstore.replication.losses.sweep import MarkerSweep
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.replication.objects.ssync_sender import SsyncSender
@@ -75,8 +76,9 @@ def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectRepl
         index, local = policy.index, partial(local_losses, engines[policy.index], devices, fs, policy.index)
         states = SyncStateStore(devices.root, settings.recon_directory, policy.directory("objects"), clock, age_s)
         carry, ask = LossCarrier(local, calls, threads), partial(_request_backfill, calls, index)
-        mark_loss, ring_age_s = partial(mark_unidentified, devices, fs, index), partial(rings.file_age_s, index)
-        backfills[index] = Backfill(states, fs, clock, ask, carry=carry, mark_loss=mark_loss, ring_age_s=ring_age_s)
+        inheritance = LossInheritance(states, fs, calls.losses_of(index), policy.erasure)
+        ring_age_s = partial(rings.file_age_s, index)
+        backfills[index] = Backfill(states, fs, clock, ask, carry=carry, inheritance=inheritance, ring_age_s=ring_age_s)
         sweeps[index] = MarkerSweep(local, states, calls, threads, fs, clock, policy.erasure, cluster.is_strong, age_s)
     return ObjectReplicator(
         engines,

@@ -4,11 +4,10 @@ import shutil
 
 import pytest
 
-from objstore.consistency.sync_state import mark_stale
-from objstore.runtime.disk.fs import Fs
 from tests.support.entries import VersionedBucket
 from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import StorageNodes
+from tests.support.sync_states import make_stale
 
 
 @pytest.mark.long_except("0")
@@ -23,5 +22,5 @@ def test_two_replaced_drives_do_not_deny_a_key(tmp_path, intact):
         for number in set(range(3)) - {intact}:
             drive = nodes.device_root(number) / f"sd{number}"
             shutil.rmtree(drive / "objects")
-            mark_stale(Fs(), drive)
+            make_stale(drive, ["objects"])
         assert (bucket.read("k"), bucket.read("k", first), bucket.read("deleted")) == (b"second", b"first", 404)

@@ -1,0 +1,30 @@
+"""The query of a drive's losses, which all three kinds of storage server respond to (wire/replication/losses.py)."""
+
+from __future__ import annotations
+
+from objstore.http.status import HTTPStatus
+from objstore.peers.failure import NodeFailure
+from objstore.peers.node_client import Headers, NodeClient
+from objstore.ring.model import ReplicaLocation
+from objstore.wire.replication.losses import CONTENT_TYPE, LossQuery, LossReport
+from objstore.wire.replication.replicate_objects import RESPONSE_BYTES
+
+
+def query_losses(
+    client: NodeClient, node: ReplicaLocation, query: LossQuery, headers: Headers = ()
+) -> LossReport | NodeFailure | None:
+    """Returns the peer's report, or None if it does not support the request."""
+    response = client.request(
+        node, "REPLICATE", f"/{query.partitions[0]}", [*headers, ("Content-Type", CONTENT_TYPE)], query.encode(),
+        answer_bytes_max=RESPONSE_BYTES,
+    )  # fmt: skip
+    if isinstance(response, NodeFailure):
+        return response
+    if not response.is_success and response.status != HTTPStatus.BAD_REQUEST:
+        return NodeFailure.of_status(node, response.status, "REPLICATE")
+    if response.headers.get("content-type") != CONTENT_TYPE:
+        return None
+    try:
+        return LossReport.decode(response.body)
+    except ValueError as error:
+        return NodeFailure.of_lie(node, str(error))
