@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import logging
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -15,6 +16,7 @@ from objstore.config.cluster import Cluster
 from objstore.consistency import leases
 from objstore.consistency.leases import Leases
 from objstore.consistency.sync_state import SyncStateStore
+from objstore.core.errors import BadRequest
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.limits import Limits
@@ -109,12 +111,14 @@ class DatabaseServer:
         rows of system accounts may use all of it, because deletions depend on their queues.
         """
         if request is not None and self.is_auto_created(request.backend_path(3, 5).account or ""):
+            self.devices.make_room(database.location.device)
             return
         location, reserve = database.location, self.settings.fallocate_reserve.halved()
         self._check_reserve(location.device, location.device_path, reserve, request)
 
     def _check_reserve(self, device: str, device_path: str, reserve: Reserve, request: Request | None) -> None:
         if request is not None and request.header(USES_RESERVE):
+            self.devices.make_room(device)
             return
         check = self.devices.check_reserve
         if self.devices.is_in_memory(device):
@@ -154,7 +158,16 @@ class DatabaseServer:
 
     def _wrapped(self, method: str, handler: Handler, is_lost: Callable[[Database], bool]) -> Handler:
         complete = guarded(method, handler, self.databases.kind.datadir, self.database, self.devices)
-        return self._with_sync_state(method, self._with_leases(method, complete), is_lost)
+        wrapped = self._with_sync_state(method, self._with_leases(method, complete), is_lost)
+        return self._with_room(wrapped) if method == "DELETE" else wrapped
+
+    def _with_room(self, handler: Handler) -> Handler:
+        def respond(request: Request) -> Response:
+            with suppress(BadRequest):
+                self.devices.make_room(request.backend_path(3, 5).device)
+            return handler(request)
+
+        return respond
 
     def _with_sync_state(self, method: str, handler: Handler, is_lost: Callable[[Database], bool]) -> Handler:
         """Wraps a handler so that it reports whether this replica is in sync, and the primaries

@@ -123,6 +123,7 @@ def build(
         placement=placement,
         votes=_sync_states(settings, cluster, clock),
         logger=logging.getLogger("objstore.object"),
+        make_room=devices.make_room,
     )
     # Replication has its own threads, so that client reads do not queue behind hashing while a drive is refilled.
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk, devices.root))

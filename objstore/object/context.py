@@ -84,6 +84,8 @@ class ObjectContext:
     placement: Placement
     votes: Mapping[int, SyncStateStore]
     logger: logging.Logger
+    make_room: Callable[[str], None]
+    """Is called with the name of a drive before a deletion on it (runtime/disk/ballast.py)."""
 
     def policy_index(self, request: Request) -> int:
         """Returns the policy in X-Backend-Storage-Policy-Index, or 0 if the header is missing. Raises UnknownPolicy."""

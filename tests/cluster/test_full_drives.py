@@ -310,6 +310,31 @@ def test_every_kind_of_deletion_works_at_the_reserve(tmp_path, scheme, engine, r
             site.ok("PUT", "/expiring/new", LARGE)
 
 
+@pytest.mark.parametrize("scheme", ["3", "2+2"])
+def test_deletions_work_after_another_program_has_taken_the_last_block(tmp_path, scheme):
+    with site_in(tmp_path, scheme, has_drives=True, kind="ext4") as site:
+        site.cluster.start()
+        store_some(site)
+        keys = [f"/plain/{number}" for number in range(300)]
+        for key in keys:
+            site.ok("PUT", key, LARGE[:4000])
+        until(lambda: len(list(tmp_path.glob("*/*/.objstore-ballast-*"))) == 16, "the drives have their ballast")
+        for point in site.points:
+            with open(point / "rest", "ab", buffering=0) as file:
+                for block in (bytes(1 << 18), bytes(1024)) * 2:
+                    with suppress(OSError):
+                        while file.write(block):
+                            pass
+                    os.fsync(file.fileno())
+        for key in (*keys, "/plain/large", "/plain/parts", "/plain/small"):
+            site.ok("DELETE", key)
+        for key, version in site.versions("versioned"):
+            site.ok("DELETE", f"/versioned/{key}?versionId={version}")
+        assert site.s3.keys("/plain") == site.versions("versioned") == []
+        site.ok("DELETE", "/plain")
+        site.cluster.assert_no_traceback()
+
+
 def test_refused_small_uploads_leave_nothing_and_deleting_packed_objects_returns_their_space(tmp_path):
     def free_bytes():
         return [shutil.disk_usage(point).free for point in site.points]

@@ -78,6 +78,7 @@ KINDS = (
     FileKind("copy of settings", _DRIVE + r"settings/(accounts|containers)/[0-9a-f]{32}", Scope.NOTHING, 6),
     # Drives
     FileKind("sync state", _DRIVE + r"votes/(accounts|containers|objects(-\d+)?|new)", Scope.DRIVE, 4),
+    FileKind("ballast", _DRIVE + r"\.objstore-ballast-\d", Scope.NOTHING, 0),  # It has no contents.
     FileKind("drive label", _DRIVE + r"identity/[^/]+", Scope.DRIVE, 3),
     FileKind("layout state", _DRIVE + r"layout/[^/]+", Scope.DRIVE, 3),
     FileKind("sealed configuration", _DRIVE + "configuration/sealed", Scope.NOTHING, 2),

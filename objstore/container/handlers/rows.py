@@ -100,6 +100,8 @@ def commit_records(service: ContainerService, lane: str, records: list[ReceivedR
         broker = service.broker(path)
         if needs_space:
             node.check_free_space_for(broker.database)
+        else:
+            node.devices.make_room(path.device)
         broker.add_many(list(rows.values()))
     except DomainError, OSError:
         return

@@ -50,6 +50,7 @@ class DeleteHandler:
 
     def _delete(self, request: Request) -> Response:
         path, address = self._context.locate_for_change(request)
+        self._context.make_room(address.device)
         timestamp = request.timestamp()
         if_delete_at_s = if_delete_at(request.header)
         sync_headers, stored, lost = self._context.stat_for_write(request, address)

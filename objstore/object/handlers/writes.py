@@ -96,6 +96,8 @@ class RecordCommits:
             ]
             if not writes and posts is None and not promises:
                 return
+            if promises or any(record.method == "DELETE" for record, _, _ in writes):
+                context.make_room(device)
             change.begin()
         except DomainError, OSError:
             return

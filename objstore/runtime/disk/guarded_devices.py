@@ -10,14 +10,18 @@ hub verifies only that the drive's directory is unchanged, which a local file sy
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from objstore.core.errors import DomainError
 from objstore.runtime import green
+from objstore.runtime.disk import ballast
 from objstore.runtime.disk.cached_fs import is_local
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.devices import FREE_SPACE_CACHE_S, Devices
 from objstore.runtime.disk.drive_health import DRIVES
+from objstore.runtime.disk.fs import Fs
 
 CHECKED_S = 1.0
 
@@ -33,6 +37,7 @@ class GuardedDevices(Devices):
         super().__init__(Path(root).absolute(), mount_check)
         self._threads = DeviceThreads(1, self.root)
         self._checked: dict[str, _Checked] = {}
+        self._has_room_until: dict[str, float] = {}
 
     def path(self, device: str) -> str:
         self._threads.check(device)
@@ -47,6 +52,16 @@ class GuardedDevices(Devices):
         """Returns whether the hub may call stat() or statvfs() on the drive's directory now."""
         known = self._checked.get(device)
         return known is not None and green.monotonic() < known.until
+
+    def make_room(self, device: str) -> None:
+        """Frees some of the drive's ballast if a deletion needs that. Any error is left to the deletion itself."""
+        if (now := green.monotonic()) < self._has_room_until.get(device, 0.0):
+            return
+        with suppress(DomainError, OSError):
+            path = self.path(device)
+            if not self.is_in_memory(device) or ballast.is_needed(path):
+                self._threads.run_short(device, ballast.release, Fs(), path)
+            self._has_room_until[device] = now + FREE_SPACE_CACHE_S
 
     def close(self) -> None:
         """Ends the threads that check the drives."""

@@ -21,6 +21,7 @@ import logging
 import random
 from collections import Counter, deque
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from itertools import product
@@ -62,7 +63,7 @@ from objstore.replication.objects.plan import differing, role_of
 from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
-from objstore.runtime.disk import presence
+from objstore.runtime.disk import ballast, presence
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -204,6 +205,9 @@ class ObjectReplicator:
                     yield UnavailableDriveJob(place(device, policy.index), device, str(error))
         yield from later
         yield from self._maintenance_jobs(scope, devices)
+        for device in devices if scope.partitions is None else ():
+            with suppress(DomainError, OSError):  # The other jobs report a failing drive.
+                ballast.restore(Fs(), self.devices.path(device))
         yield from self._marker_jobs(scope, devices, rings)
         yield from out_of_service(self.threads, self.here, scope, rings.values(), among=devices)
 
