@@ -260,6 +260,16 @@ class SyncStateStore:
             self._record(fs, drive, own)
         return ballot
 
+    def disown(self, fs: Fs, drive: str) -> None:
+        """Makes the drive count as a replacement, also in running processes or while it is absent. Raises OSError."""
+        foreign = [secrets.token_hex(_MARK_BYTES), "0"]
+        fs.make_directories(self._memory)
+        self._record(fs, drive, foreign * 2)
+        if self.version(drive) != (0, 0):
+            with suppress(OSError), self.locked(fs, drive):
+                self._record(fs, drive, foreign * 2)  # A write() may just have replaced the record.
+                os.utime(self._path(drive))
+
     def is_replacement(self, drive: str) -> bool:
         """Returns whether another drive has taken the place of a tracked one, until the next write(). Raises OSError.
 

@@ -100,6 +100,7 @@ KINDS = (
     FileKind("daemon cache", r"cache/[^/]+/([^/]+\.(recon(\.new)?|agreements)|rows-[^/]+)", Scope.NOTHING, 3),
     # Only the supervisor's processes have these, and test_real_directory.py damages them.
     FileKind("statistics", r"cache/(usage\.db(-\w+)?|requests\.day|records/.+)", Scope.NOTHING, 0),
+    FileKind("counter", r"cache/counters/[^/]+", Scope.NOTHING, 0),
     FileKind("wake stamp", r"cache/[^/]+/(activity|awake-[^/]+)", Scope.NOTHING, 0),
     FileKind("rsync settings", r"etc/rsyncd(\.conf|\.secrets|-access\.conf|-check\.sh)", Scope.NOTHING, 0),
     FileKind("log file", r"log/[^/]+", Scope.NOTHING, 0),

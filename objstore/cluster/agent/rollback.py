@@ -1,0 +1,154 @@
+"""Recognizes a machine that was rolled back to a snapshot. Its drives and its records of them then agree on old data.
+
+While clients use a node, it keeps raising a counter for each of a few peers, its *witnesses*. It stores the new value
+before it sends it. A witness that remembers a value which the node has not stored therefore proves that the node has
+gone back in time, and the node's drives then count as replaced (consistency/sync_state.py).
+
+    DIR/cache/counters/own      <CRC-32> {"series": text, "counts": {witness's ID: [previous value, value]}}
+    DIR/cache/counters/<ID>     "<series> <value>", the last that the node with this ID has sent
+
+    > POST /v1/counter          {"node": ID, "series": text, "previous": number, "value": number}
+    < {"is_behind": truth}
+
+A counter rises by a random step, and only after its witness has confirmed the last one. A node that runs on after its
+rollback can thus neither repeat nor overtake the lost values. Without its file, a node begins a new series.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import secrets
+import zlib
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+from objstore.cluster.agent.rpc import AgentRpc, peer_of
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.identity import drive_paths
+from objstore.cluster.local.servers import recon_directories, scan_servers
+from objstore.cluster.state.members import ClusterMember
+from objstore.cluster.state.membership import Membership
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.config.cluster import load_cluster
+from objstore.consistency.sync_state import SyncStateStore
+from objstore.core.errors import DomainError
+from objstore.runtime.clock import SystemClock
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.disk.devices import is_safe_name
+from objstore.runtime.disk.fs import Fs
+
+TARGET = "/v1/counter"
+WITNESSES = 3
+RESPONSE_S = 2.0
+_STEP_MAX = 1 << 16
+_LOCK_S = 5 * RESPONSE_S
+_OWN = "own"
+_log = logging.getLogger("objstore.agent")
+
+_Counts = Mapping[str, list[int]]
+
+
+def witness(directory: ClusterDirectory, fs: Fs, body: bytes) -> bytes:
+    """Responds to another node's counter, and remembers it unless that node is behind. Raises BadFields or OSError."""
+    fields = Fields.parse(body, "counter")
+    node, series = fields.text("node", 64), fields.hexadecimal("series", 8)
+    previous, value = fields.number("previous"), fields.number("value")
+    if not is_safe_name(node) or node == _OWN:
+        raise BadFields("counter: node: expected the ID of a node")
+    folder, known = _folder(directory), -1
+    with suppress(ValueError):
+        known_series, text = (fs.content(f"{folder}/{node}") or b"").decode().split()
+        known = int(text) if known_series == series else -1
+    if known <= previous and known != value:
+        fs.make_directories(str(folder))
+        fs.replace_unsynced(f"{folder}/{node}", f"{series} {value}".encode())
+    return json.dumps({"is_behind": known > previous and known != value}).encode()
+
+
+class NodeCounter:
+    """The counters of this node. Several processes may use them."""
+
+    def __init__(self, directory: ClusterDirectory, membership: Membership, calls: AgentRpc, fs: Fs) -> None:
+        self._directory = directory
+        self._membership = membership
+        self._calls = calls
+        self._fs = fs
+        self._confirmed: _Counts = {}
+
+    def exchange(self, *, advances: bool) -> bool:
+        """Sends the counters, and returns whether the node was rolled back. Its drives are stale by then. Blocks.
+
+        advances: Whether to raise them first. That needs a write to the node's directory.
+        Raises ConfigError, DomainError or OSError.
+        """
+        folder, witnesses = _folder(self._directory), self._witnesses()
+        self._fs.make_directories(str(folder))
+        with self._fs.lock_directory(str(folder), _LOCK_S):
+            series, stored = self._read()
+            counts = {node.id: stored.get(node.id, [0, 0]) for node in witnesses}
+            for node_id, count in counts.items():
+                if advances and self._confirmed.get(node_id) == count:
+                    counts[node_id] = [count[1], count[1] + 1 + secrets.randbelow(_STEP_MAX)]
+            # A former witness keeps its counter, because it may become one again.
+            if not series or stored != {**stored, **counts}:
+                series = self._write(series, {**stored, **counts})
+            calls = {node.id: partial(self._is_behind, node, series, counts[node.id]) for node in witnesses}
+            results = call_with_timeout(calls, RESPONSE_S)
+            self._confirmed = {node_id: counts[node_id] for node_id in results if results[node_id] is False}
+            if not any(results.values()):
+                return False
+            _log.error("this machine was rolled back to an earlier state, so its drives count as replaced")
+            self._disown_drives()
+            self._confirmed = {}
+            self._write("", {})
+            return True
+
+    def _witnesses(self) -> list[ClusterMember]:
+        """Returns the nodes whose IDs follow this node's."""
+        own = self._membership.node_id
+        others = (node for node in self._membership.members.nodes if node.id != own)
+        return sorted(others, key=lambda node: (node.id < own, node.id))[:WITNESSES]
+
+    def _is_behind(self, node: ClusterMember, series: str, count: list[int]) -> bool | None:
+        """Returns None without a valid response."""
+        message = {"node": self._membership.node_id, "series": series, "previous": count[0], "value": count[1]}
+        try:
+            body = self._calls.body_of(
+                peer_of(node), "POST", TARGET, json.dumps(message).encode(), timeout_s=RESPONSE_S
+            )
+            return Fields.parse(body, "response").truth("is_behind")
+        except DomainError, OSError:
+            return None
+
+    def _read(self) -> tuple[str, _Counts]:
+        """Returns no series if the file is missing or damaged."""
+        with suppress(ValueError, TypeError, KeyError, AttributeError):
+            checksum, text = (self._fs.content(f"{_folder(self._directory)}/{_OWN}") or b"").split(b" ", 1)
+            if int(checksum, 16) == zlib.crc32(text):
+                found = json.loads(text)
+                return found["series"], found["counts"]
+        return "", {}
+
+    def _write(self, series: str, counts: _Counts) -> str:
+        """Returns the series, which is a new one in place of none."""
+        series = series or secrets.token_hex(8)
+        text = json.dumps({"series": series, "counts": counts}).encode()
+        self._fs.replace_file(f"{_folder(self._directory)}/{_OWN}", b"%08x %b" % (zlib.crc32(text), text))
+        return series
+
+    def _disown_drives(self) -> None:
+        directory, caches = self._directory, recon_directories(self._directory)
+        of_objects = [policy.directory("objects") for policy in load_cluster(directory.etc).policies]
+        datadirs = {"account-server": ["accounts"], "container-server": ["containers"], "object-server": of_objects}
+        for server in scan_servers(directory):
+            for datadir in datadirs.get(server.role, ()):
+                states = SyncStateStore(server.devices, caches[server.node], datadir, SystemClock())
+                for drive in drive_paths(server):
+                    states.disown(self._fs, drive.name)
+
+
+def _folder(directory: ClusterDirectory) -> Path:
+    return directory.root / "cache" / "counters"

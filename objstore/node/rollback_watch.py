@@ -1,0 +1,90 @@
+"""When a node of several machines compares its counters with its witnesses (cluster/agent/rollback.py)."""
+
+from __future__ import annotations
+
+import logging
+import math
+from contextlib import suppress
+from functools import partial
+
+from objstore.cluster.agent.client import is_multi_node
+from objstore.cluster.agent.rollback import NodeCounter
+from objstore.cluster.agent.rpc import AgentRpc
+from objstore.cluster.agent.service import own_membership
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.servers import recon_directories
+from objstore.cluster.state.membership import Membership
+from objstore.cluster.trust.cluster_key import ClusterKeyStore
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
+from objstore.runtime import green
+from objstore.runtime.disk import wake_stamps
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.process import expendable
+
+_BUSY_EVERY_S = 1.0
+"""A rollback by less than about twice this time can go unnoticed."""
+_IDLE_EVERY_S = 10.0
+"""An idle node only repeats its counters, so that its disk can sleep."""
+_ERRORS = (ConfigError, DomainError, OSError)
+_log = logging.getLogger("objstore.agent")
+
+
+def check_before_start(directory: ClusterDirectory) -> list[str]:
+    """Makes the drives of a rolled-back machine stale before any server runs, and returns a line that says so.
+
+    The threads run in another process, because the supervisor must have none when it forks.
+    """
+    if not is_multi_node(directory) or not expendable.result_of(partial(_was_rolled_back, directory)):
+        return []
+    return ["this machine was rolled back to an earlier state; its drives are stale until the others have filled them"]
+
+
+def _was_rolled_back(directory: ClusterDirectory) -> bool:
+    with suppress(*_ERRORS):  # The agent reports these.
+        counter = _counter(directory, own_membership(directory.etc, Fs())[0])
+        return counter.exchange(advances=False) or counter.exchange(advances=True)
+    return False
+
+
+def _counter(directory: ClusterDirectory, membership: Membership) -> NodeCounter:
+    calls = AgentRpc(ClusterKeyStore(directory.etc, Fs()).signing, membership.node_id)
+    return NodeCounter(directory, membership, calls, Fs())
+
+
+class RollbackWatch:
+    """The exchanges of a running agent."""
+
+    def __init__(self, directory: ClusterDirectory, membership: Membership) -> None:
+        self._counter = _counter(directory, membership)
+        self._caches = list(recon_directories(directory).values())
+        self._pool = green.ThreadPool(1)
+        self._problem = ""
+        self._task = green.spawn(self._run)
+
+    def stop(self) -> None:
+        """Lets the witnesses know how far the node has come."""
+        self._task.kill()
+        self._pool.run(self._exchange, True)
+
+    def _run(self) -> None:
+        sent_s = -math.inf
+        while True:
+            is_busy = self._pool.run(self._is_busy)
+            if is_busy or green.monotonic() - sent_s >= _IDLE_EVERY_S:
+                self._pool.run(self._exchange, is_busy)
+                sent_s = green.monotonic()
+            green.sleep(_BUSY_EVERY_S)
+
+    def _is_busy(self) -> bool:
+        ages_s = (wake_stamps.age_s(cache, wake_stamps.ACTIVITY) for cache in self._caches)
+        return any(age_s is None or age_s < wake_stamps.AWAKE_S for age_s in ages_s)
+
+    def _exchange(self, advances: bool) -> None:
+        try:
+            self._counter.exchange(advances=advances)
+            self._problem = ""
+        except _ERRORS as error:
+            if str(error) != self._problem:
+                _log.error("a rollback of this machine would go unnoticed: %s", error)
+            self._problem = str(error)
