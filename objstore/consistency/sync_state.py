@@ -9,7 +9,7 @@ replicas have backfilled it (replication/backfill.py). Its servers report this i
     <drive>/votes/<datadir>        <marker> <partition count of the ring> <Unix time in seconds>
                                    <partition> <partition> …                    the partitions that are in sync
                                    <ring version> <partition> …                 or empty: the moves that have arrived
-                                   <partition> …                                the held ones; missing before format 7
+                                   [!] <partition> …                            the held ones; missing before format 7
                                    <CRC-32 of the lines above>.                 missing in files of release 0.5
     <drive>/votes/new              empty: the drive joined existing rings, and is stale unless a file says otherwise
     <recon_cache_path>/votes-<drive>-<datadir>
@@ -23,7 +23,8 @@ counts as in sync. Other releases and Swift ignore these files.
 
 A stale partition is *held* if nothing shows that the drive has lost what was acknowledged in its place, as after the
 drive was copied or switched off for long. A drive that replaces another holds nothing, and neither does one hold a
-partition that the ring has just assigned to it (replication/losses/inheritance.py).
+partition that the ring has just assigned to it (replication/losses/inheritance.py). The exclamation mark shows the
+first case.
 
 An engine that has lost data replaces the drive's file with an empty one, under a lock on the directory.
 """
@@ -68,6 +69,7 @@ class SyncState:
     arrived: The partitions that are moving to the drive (ring/moves.py), and whose sources are no longer needed.
     ring_version: The version of the ring that lists these moves.
     held: The stale partitions that the drive holds, or None if that applies to all.
+    is_successor: The drive lacks the other stale partitions because it has replaced another drive.
     """
 
     partitions: frozenset[str] = frozenset()
@@ -77,6 +79,7 @@ class SyncState:
     arrived: frozenset[str] = frozenset()
     ring_version: int = 0
     held: frozenset[str] | None = None
+    is_successor: bool = False
 
     def arrived_under(self, ring_version: int | None) -> frozenset[str]:
         """Returns the partitions whose moves to the drive are complete. Another ring's moves prove nothing."""
@@ -176,6 +179,10 @@ class SyncStateStore:
             return []
         return [each for each in partitions if not history.has_partition(each, power)]
 
+    def is_successor(self, drive: str) -> bool:
+        """Returns whether the drive has replaced another, and has yet to receive its partitions. Raises OSError."""
+        return self.is_replacement(drive) or ((parsed := self._parsed(drive)) is not None and parsed[0].is_successor)
+
     def _history(self, drive: str) -> SyncState | None:
         """Returns a state whose `partitions` are the in-sync and the held ones, or None if all are held."""
         if self.is_replacement(drive):
@@ -234,7 +241,7 @@ class SyncStateStore:
             text += f"{ballot.ring_version} {' '.join(sorted(ballot.arrived, key=int))}"
         text += "\n"
         if ballot.held is not None:
-            text += f"{' '.join(sorted(ballot.held, key=int))}\n"
+            text += f"{'! ' * ballot.is_successor}{' '.join(sorted(ballot.held, key=int))}\n"
         text += _checksum_line(text)
         path = self._path(drive)
         fd, temporary = fs.open_temporary(os.path.dirname(path), prefix=f".{self._datadir}.")
@@ -246,18 +253,18 @@ class SyncStateStore:
                 inode = os.fstat(fd).st_ino
             finally:
                 os.close(fd)
-            # The drive must stay in sync at every step. An existing record names the new file before the rename, and
-            # keeps the previous one. A first record comes after the rename, or the drive would appear to be emptied.
-            # It never keeps a file that the drive lacks, because that drive would be trusted if it returned.
+            # The drive must keep its state at every step. A record that names the previous file names the new one too
+            # before the rename. Any other record comes after it, or the drive would appear to be emptied, or to be no
+            # replacement. It never keeps a file that the drive lacks, which would be trusted if it returned.
             recorded, own = self._recorded(drive), [mark, str(inode)]
-            if recorded is not None:
-                self._record(fs, drive, own + (previous if _names(recorded, previous) else own))
+            if is_recorded := recorded is not None and _names(recorded, previous):
+                self._record(fs, drive, own + previous)
             fs.rename_durable(temporary, path)
         except BaseException:
             fs.unlink(temporary)
             raise
-        if recorded is None:
-            self._record(fs, drive, own)
+        if not is_recorded:
+            self._record(fs, drive, own if recorded is None else own + own)
         return ballot
 
     def disown(self, fs: Fs, drive: str) -> None:
@@ -339,9 +346,9 @@ class SyncStateStore:
             mark, count, written_s = lines[0].split()
             partitions = frozenset(lines[1].split())
             version, *arrived = lines[2].split() or ["0"]
-            held = frozenset(lines[3].split()) if lines[3:] else None
+            held = frozenset(lines[3].removeprefix("!").split()) if lines[3:] else None
             state = SyncState(partitions, int(count), mark, float(written_s), frozenset(arrived), int(version), held)
-            return state, found
+            return replace(state, is_successor=held is not None and lines[3].startswith("!")), found
         except OSError, ValueError:
             return None
 

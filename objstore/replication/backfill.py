@@ -132,10 +132,10 @@ class Backfill:
         held = stale.difference(map(str, self._sync_states.unheld(drive, [*map(int, stale)], ring.part_power)))
         if known is None or known.held is None:
             held -= self._arriving[own]
-        wanted = has, arrived, ring.partition_count, held
-        is_same = known is not None and wanted == (known.partitions, known.arrived, known.count, known.held)
+        is_successor = held != stale and self._sync_states.is_successor(drive)
+        state = SyncState(has, ring.partition_count, "", 0.0, arrived, ring.version or 0, held, is_successor)
+        is_same = known is not None and replace(known, mark="", written_s=0.0, ring_version=state.ring_version) == state
         if known is None or not is_same or not self._is_fresh(known) or self._sync_states.lacks_record(drive):
-            state = SyncState(has, ring.partition_count, arrived=arrived, ring_version=ring.version or 0, held=held)
             known = self._sync_states.write(self._fs, drive, state, version)
         if not has >= assigned:
             return StalePartitions(ring, own, known.mark, sorted(map(int, assigned - has)))

@@ -24,6 +24,7 @@ from objstore.core.policy import Policies
 from objstore.ring.builder.new_device import NewDevice, normal_host
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.groups import group_of, meta_of
+from objstore.ring.heirs import as_heir
 from objstore.ring.model import Device, Move
 
 
@@ -175,7 +176,7 @@ def _replace(builder: RingBuilder, ring: str, change: ReplaceDrive, found: list[
     if change.is_lost:
         _refuse_last_copies(builder, ring, found, f"drain {change.drive} instead: objstore drive drain")
         for device in found:
-            builder.replace_device(device.id, change.by, now_s=now_s)
+            builder.devices[device.id] = as_heir(builder.replace_device(device.id, change.by, now_s=now_s))
         return [f"{name}/{change.drive} is treated as lost: it leaves the rings, and other drives fill {change.by}"]
     if waiting := builder.waiting_count(now_s, {device.id for device in found}):
         raise ChangeRefused(
@@ -203,6 +204,7 @@ def _remove(
         waiting = builder.waiting_count(now_s, {device.id for device in found})
         if waiting:
             notes.append(f"{ring} ring: {waiting} of the affected partitions have a replica that may still be moving")
+        builder.devices[:] = [device and as_heir(device) for device in builder.devices]
     else:
         what = f"{change.node.name}/{change.drive}" if isinstance(change, RemoveDrive) else change.node.name
         _refuse_not_empty(builder, ring, change, found, what)

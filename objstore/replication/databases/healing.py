@@ -2,7 +2,7 @@
 
 Every write that a replica has acknowledged is on a majority. The replica therefore has all of them again once it has
 received the database from so many intact members that the remaining ones, including itself, are no majority. A stale
-member counts unless it is blank (losses/inheritance.py). Of three replicas, both others are needed, because a write may
+member counts unless it is new (losses/inheritance.py). Of three replicas, both others are needed, because a write may
 have reached only one of them. Otherwise the marker stays until `objstore check --repair` has restored the rows. See
 doc/decisions/0084-lost-databases.md.
 """

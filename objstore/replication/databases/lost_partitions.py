@@ -53,10 +53,11 @@ class LostPartitions:
         self._tolerated.add((location.device, partition))
         return False
 
-    def is_blank(self, location: Location, ring: Ring) -> bool:
-        """Returns whether the drive is blank for the partition of a database. Blocks. Raises OSError."""
+    def is_new(self, location: Location, ring: Ring) -> bool:
+        """Returns whether the drive is blank or added for the partition of a database. Blocks. Raises OSError."""
         query = losses.LossQuery(ring.part_power, [partition_at(location.hash, ring.part_power)])
-        return bool(self._inheritance.report(location.device, query).blank)
+        report = self._inheritance.report(location.device, query)
+        return bool(report.blank or report.added)
 
     def replicating(self, replicate: Handler) -> Handler:
         """Returns a REPLICATE handler that also serves the query of losses."""

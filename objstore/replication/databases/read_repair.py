@@ -201,7 +201,7 @@ class DatabaseRepairHandlers:
         location, ring = database.location, self.node.ring.find()
         if self.node.votes.covers(location.device, location.hash):
             return True
-        return ring is not None and bool(location.files()) and not self.partitions.is_blank(location, ring)
+        return ring is not None and bool(location.files()) and not self.partitions.is_new(location, ring)
 
     def _push_partition(
         self, node: ReplicaLocation, device_path: str, partition: int, power: int, copied: Iterable[str], until_s: float

@@ -1,8 +1,9 @@
 """Passes the loss of more drives than a partition tolerates on to the drives that take their places.
 
-A member is *blank* if it may lack for good what its place has acknowledged: it is stale, and it has replaced another
-drive, or has received the partition without a move, or has unidentified losses. A drive that is stale only because it
-was copied or switched off is not blank (consistency/sync_state.py).
+A stale member is *blank* if it may lack for good what its place has acknowledged: it has replaced another drive, has
+unidentified losses, or has received the partition as the heir of a lost drive (ring/heirs.py). Any other member that
+has just received it is *added*, and has acknowledged nothing. A drive that is stale only because it was copied or
+switched off vouches like one that is in sync (consistency/sync_state.py).
 
 If the blank members could have formed a write quorum, a backfill cannot restore every write. Each of them then gets the
 marker `unidentified`, and stays stale until `objstore check` has ended it. Reads of objects are meanwhile compared with
@@ -12,10 +13,11 @@ the listings (proxy/policy_types/listing_witness.py). See doc/decisions/0082-los
 from __future__ import annotations
 
 import logging
-from collections import defaultdict
-from collections.abc import Callable, Collection, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from enum import IntEnum, auto
 from operator import call
 from typing import Any, NamedTuple
 
@@ -24,6 +26,7 @@ from objstore.consistency.quorum import vouching_count
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import ErasureScheme
 from objstore.peers.failure import NodeFailure
+from objstore.ring.heirs import is_heir
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime import green
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
@@ -31,6 +34,14 @@ from objstore.runtime.disk.fs import Fs
 from objstore.wire.replication.losses import LossQuery, LossReport
 
 _log = logging.getLogger("objstore.replication")
+
+
+class Standing(IntEnum):
+    """The standing of a member. The two members of a moving replica have the greater of theirs."""
+
+    ADDED = auto()
+    BLANK = auto()
+    VOUCHES = auto()
 
 
 class Verdicts(NamedTuple):
@@ -59,12 +70,12 @@ class LossInheritance:
     def examine(
         self, device: str, ring: Ring, partitions: Sequence[int], on_drive: Callable[..., Any] = call
     ) -> Verdicts:
-        """Judges those of some partitions for which a local drive is blank, and marks the drive if one is lost.
+        """Judges those of some partitions for which a local drive cannot vouch, and marks the drive if one is lost.
 
         on_drive: Calls a function with its arguments in a thread of the drive.
         """
         own = on_drive(self.report, device, LossQuery(ring.part_power, partitions))
-        verdicts = self._judge(ring, own.blank)
+        verdicts = self._judge(ring, {*own.blank, *own.added})
         if verdicts.lost:
             on_drive(self._inherit, device, ring, verdicts.lost)
         return verdicts
@@ -78,16 +89,17 @@ class LossInheritance:
         responses = green.Queue()
         for node, some in shared.values():
             green.spawn(self._put_response, responses.put, node, LossQuery(ring.part_power, some))
-        verdicts, heard = Verdicts(set(), set(partitions)), defaultdict[int, dict[int, bool]](dict)
+        verdicts, heard = Verdicts(set(), set(partitions)), defaultdict[int, dict[int, Standing]](dict)
         for _ in shared:
             if not verdicts.undecided:
                 break
             node, report = responses.get()
             if report is None:
                 continue
-            blank = set(report.blank)
+            standings = dict.fromkeys(report.added, Standing.BLANK if is_heir(node.device) else Standing.ADDED)
+            standings |= dict.fromkeys(report.blank, Standing.BLANK)
             for partition in verdicts.undecided.intersection(shared[node.id][1]):
-                heard[partition][node.id] = partition in blank
+                heard[partition][node.id] = standings.get(partition, Standing.VOUCHES)
                 if (verdict := is_lost(ring.members(partition), heard[partition], self.scheme)) is not None:
                     verdicts.undecided.remove(partition)
                     verdicts.lost.update([partition] * verdict)
@@ -118,22 +130,28 @@ def drive_report(sync_states: SyncStateStore, markers: DamageMarkers, device: st
     """Returns what a drive reports about some partitions as a whole. Blocks. Raises OSError."""
     state = sync_states.ballot(device)
     stale = [each for each in query.partitions if state is not None and not state.has_partition(each, query.power)]
-    unheld = sync_states.unheld(device, stale, query.power)  # It is read before the marker, which replaces it.
-    has_unidentified = UNIDENTIFIED in markers.of(UNKNOWN_HASH)
-    return LossReport(stale, blank=stale if has_unidentified else unheld)
+    # Each of these three replaces the one before it, so they are read in this order.
+    is_successor = bool(stale) and sync_states.is_successor(device)
+    unheld = sync_states.unheld(device, stale, query.power)
+    if UNIDENTIFIED in markers.of(UNKNOWN_HASH):
+        return LossReport(stale, blank=stale)
+    return LossReport(stale, blank=unheld) if is_successor else LossReport(stale, added=unheld)
 
 
 def is_lost(
-    members: Sequence[ReplicaLocation], is_blank: dict[int, bool], scheme: ErasureScheme | None = None
+    members: Sequence[ReplicaLocation], standings: Mapping[int, Standing], scheme: ErasureScheme | None = None
 ) -> bool | None:
     """Returns whether a write can have reached only blank members, or None if that depends on silent ones.
 
-    is_blank: The responses, by drive ID. Either member of a moving replica can vouch for their slot.
+    standings: Those of the members that have responded, by drive ID.
     """
     slots = replica_slots_of(members)
-    needed = vouching_count(slots.count, scheme)
 
-    def vouching(is_silent_blank: bool) -> int:
-        return len(slots.touched(each.index or 0 for each in members if not is_blank.get(each.id, is_silent_blank)))
+    def is_lost_if(silent: Standing) -> bool:
+        pairs = ((standings.get(each.id, silent), slots.of(each.index or 0)) for each in members)
+        counts = Counter({slot: standing for standing, slot in sorted(pairs)}.values())
+        # The smallest quorum is that of the ring before replicas were added.
+        earlier = slots.count - counts[Standing.ADDED]
+        return earlier > 0 and counts[Standing.VOUCHES] < vouching_count(earlier, scheme)
 
-    return False if vouching(True) >= needed else True if vouching(False) < needed else None
+    return True if is_lost_if(Standing.VOUCHES) else None if is_lost_if(Standing.BLANK) else False

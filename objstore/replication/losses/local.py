@@ -58,7 +58,7 @@ class LocalLosses:
         is_complete = bool(query.hashes) or len(hashes) < ITEMS_MAX
         after = drive_report(sync_states, self.markers, self.device, query)
         stale, blank = sorted({*before.stale, *after.stale}), sorted({*before.blank, *after.blank})
-        return LossReport(stale, objects, is_complete, blank)
+        return LossReport(stale, objects, is_complete, blank, sorted({*before.added, *after.added}))
 
     def adopt(self, objects: Iterable[tuple[str, ObjectNames, int]]) -> None:
         """Marks the writes that other members have lost, unless this drive has them.

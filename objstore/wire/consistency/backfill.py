@@ -19,7 +19,7 @@ An incomplete replica of a database (db/damage.py) requests only that database. 
 
     > X-Objstore-Database: <hash>
 
-    < 200 as above; 409 if the server's replica is blank, and 503 with X-Backend-Objstore-Damaged if it is incomplete
+    < 200 as above; 409 if the server's replica is new, and 503 with X-Backend-Objstore-Damaged if it is incomplete
 """
 
 from __future__ import annotations

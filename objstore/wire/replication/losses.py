@@ -68,13 +68,15 @@ class ObjectNames(NamedTuple):
 class LossReport(NamedTuple):
     """stale: Those of the query's partitions for which the drive is not in sync.
     is_complete: No further marked object follows those in `objects`.
-    blank: Those of the stale partitions for which it cannot vouch (replication/losses/inheritance.py).
+    blank: Those of the stale partitions that it has lost, or whose drive it has replaced.
+    added: Those that the ring has newly assigned to it (replication/losses/inheritance.py).
     """
 
     stale: Sequence[int] = ()
     objects: Mapping[str, ObjectNames] = {}
     is_complete: bool = True
     blank: Sequence[int] = ()
+    added: Sequence[int] = ()
 
     def encode(self) -> bytes:
         return json.dumps(self, separators=(",", ":")).encode()
@@ -83,13 +85,13 @@ class LossReport(NamedTuple):
     def decode(cls, body: bytes) -> LossReport:
         """Raises ValueError."""
         try:
-            stale, objects, is_complete, blank = json.loads(body)
+            stale, objects, is_complete, blank, added = json.loads(body)
             named = {
                 each: ObjectNames(*(_matching(_NAME, names) for names in objects[each]))
                 for each in _matching(_HASH, objects)
             }
             is_complete = bool(is_complete) or not named
-            return cls([*map(int, stale)], named, is_complete, [*map(int, blank)])
+            return cls([*map(int, stale)], named, is_complete, [*map(int, blank)], [*map(int, added)])
         except _MALFORMED as error:
             raise ValueError(f"not a report of losses: {error}") from None
 

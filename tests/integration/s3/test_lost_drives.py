@@ -14,14 +14,17 @@ from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
 from objstore.replication import backfill
 from objstore.replication.databases import healing
 from objstore.replication.losses.inheritance import LossInheritance
+from objstore.ring.heirs import as_heir
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from tests.integration.s3.test_lost_objects import DAMAGED, outcome
 from tests.integration.s3.test_snapshots import Bucket
+from tests.support import storage_nodes
 from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas
 from tests.support.reconstruction import CodedDrives, daemon_context
 from tests.support.replication import run_pass
+from tests.support.rings import make_device
 from tests.support.storage_nodes import StorageNodes
 from tests.support.store_check import accept_all_losses, check_store
 
@@ -87,8 +90,10 @@ class World:
 
 @pytest.fixture
 def make(tmp_path, monkeypatch):
+    """The rings are as after `drive replace --lost`, because these servers keep no records of their drives."""
     monkeypatch.setattr(backfill, "RING_KNOWN_S", 0.0)
     monkeypatch.setattr(healing, "IN_FLIGHT_S", 0.0)
+    monkeypatch.setattr(storage_nodes, "make_device", lambda *args, **more: as_heir(make_device(*args, **more)))
     with ExitStack() as stack:
         yield lambda **layout: World(stack, stack.enter_context(StorageNodes(tmp_path, **layout)))
 
@@ -138,6 +143,13 @@ def test_a_listed_object_gets_503_after_the_backfill_of_its_drives(make, layout,
         check_store(world.nodes.directory)
     accept_all_losses(world.nodes.directory)
     assert (world.stale_after_passes(3), world.outcomes()[:2]) == (0, [404, 200])
+
+
+def test_two_added_replicas_are_no_loss(make, monkeypatch):
+    monkeypatch.setattr(storage_nodes, "make_device", make_device)
+    world = make(nodes=3)
+    world.replace_drives([1, 2])
+    assert (world.stale_after_passes(), world.marked(), world.outcomes()[:2]) == (0, [], [b"a", 412])
 
 
 def copy_drives(world):

@@ -134,7 +134,7 @@ class World:
         states = SyncStateStore(
             self.drive(member).parent, self.nodes.directory / "no records", "objects", SystemClock()
         )
-        states.write(Fs(), self.drive(member).name, SyncState(held=frozenset()))
+        states.write(Fs(), self.drive(member).name, SyncState(held=frozenset(), is_successor=True))
 
     def repair(self, rounds=2):
         """Returns the counts of the last round."""
