@@ -43,6 +43,7 @@ from objstore.http.server.listener import Server, ServerLimits
 from objstore.http.transport.tls import server_context
 from objstore.http.wsgi.environ import WSGIApp
 from objstore.node import rsync_daemon
+from objstore.node.rollback_watch import RollbackWatch
 from objstore.node.watchdog import spawn_watchdog
 from objstore.runtime import green
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
@@ -96,12 +97,14 @@ def serve(directory: ClusterDirectory, is_alone: bool, worker: Worker) -> None:
     task = green.spawn(http.serve)
     watchdog = spawn_watchdog()
     loop = green.spawn(rounds.run, served)
+    watch = RollbackWatch(directory, served.membership)
     green.sleep(0)
     _log.info("serving role=%s node=%s address=%s:%d", ROLE, worker.program.node, *worker.program.addresses[0])
     worker.ready()
     worker.wait_for_stop()
     # During a reload, the new agent is already running the rounds and may have a newer member list.
     loop.kill()
+    watch.stop()
     http.drain(worker.grace_s)
     task.join()
     if watchdog is not None:

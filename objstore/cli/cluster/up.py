@@ -58,6 +58,7 @@ from objstore.node import (
 from objstore.node.checks import check_cluster_directory
 from objstore.node.drive_checks import unusable_drives
 from objstore.node.key_follower import fetch_key_before_start, with_key_follower
+from objstore.node.rollback_watch import check_before_start
 from objstore.node.secret_files import repair_modes
 from objstore.node.serve import programs
 from objstore.node.site import with_site_follower
@@ -434,7 +435,7 @@ def _check_drives(directory: ClusterDirectory, arguments: argparse.Namespace, te
     problems, are_too_few_left = unusable_drives(directory)
     if are_too_few_left:
         raise CommandError(*problems, "the cluster is not started, because too few usable drives remain")
-    for problem in problems:
+    for problem in (*problems, *check_before_start(directory)):
         terminal.report_problem(f"warning: {problem}")
     known = linked_drives.links(directory).values()
     for path in arguments.drives or ():

@@ -83,6 +83,7 @@ ROUTES = {
     ("POST", "/v1/round"): _Route(Agent.receive_round, _MEMBERS),
     ("POST", "/v1/handover"): _Route(Agent.hand_over, _SMALL),
     ("POST", "/v1/holder"): _Route(Agent.take_over, _SMALL),
+    ("POST", "/v1/counter"): _Route(lambda agent, body: agent.witness(body), _SMALL),
     ("GET", "/v1/facts"): _Route(Agent.facts, 0),
     ("GET", "/v1/state"): _Route(Agent.state, 0),
     ("GET", "/v1/version"): _Route(Agent.version, 0),

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -27,6 +28,7 @@ from objstore.cluster.agent.authority import AuthorityCustody
 from objstore.cluster.agent.distribution import ROUND_EVERY_S, Distribution
 from objstore.cluster.agent.key_catch_up import KeyCatchUp
 from objstore.cluster.agent.key_rotation import ABSENCE_S, KeyRotation
+from objstore.cluster.agent.rollback import witness
 from objstore.cluster.agent.rpc import (
     ROUND_S,
     AccessKeyLine,
@@ -153,6 +155,7 @@ class Agent:
         self.membership = membership
         self.verifier = verifier
         self.wake = wake
+        self.witness = partial(witness, directory, fs)
         self._users = users
         self._token_keys = token_keys
         self._access_keys = access_keys
