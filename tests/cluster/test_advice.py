@@ -31,6 +31,7 @@ from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.mounts import Mount
 from tests.support.packages import programs
 from tests.support.planting import Drives
+from tests.support.wall_clock import WallClock
 
 COMMAND = re.compile(r"\b(objstore|chmod|cp|ss|rm|mv|mkdir|apt|ulimit|ip|iostat) .*")
 OF_THE_MACHINE = ("apt install rsync", "ulimit -Hn", "ip addr", "iostat -x")
@@ -152,6 +153,12 @@ def absent_for_days(remove):
     return produce
 
 
+def jumped_clock(patient):
+    clock = WallClock(patient.root / "offset")
+    patient.start("a", replicas=1, within=clock.prefix)
+    clock.set(0.1)
+
+
 def ring_copied_by_hand(patient):
     first, second, _ = patient.request.getfixturevalue("peers")
     shutil.copy(second.directory.etc / "account.ring.gz", second.directory.etc / "container.ring.gz")
@@ -220,6 +227,7 @@ def unreadable_configuration(patient):
 
 
 REPAIRS = {
+    "a jumped clock": ("status", "objstore confirm-time", jumped_clock),
     "stopped node": ("status", "objstore node start", stopped_node),
     "new drive": ("status", "objstore drive replace", new_drive_at_the_old_place),
     "lost link": ("status", "objstore drive replace", lost_link),

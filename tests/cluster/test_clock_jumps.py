@@ -1,17 +1,13 @@
 """A jump of the wall clock deletes nothing and ends no lock, until its time is confirmed."""
 
 import json
-import os
 import shutil
-import struct
 import time
-from pathlib import Path
 
 import pytest
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.time_record import TimeRecord
-from tests import support
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support import lifecycle
@@ -19,31 +15,11 @@ from tests.support.cluster import Cluster, objstore, until
 from tests.support.machines import Machines
 from tests.support.minio_start import Container
 from tests.support.object_lock import WITH_LOCK, lock_configuration
+from tests.support.wall_clock import DAY_S, WallClock
 
 pytestmark = pytest.mark.cluster
-DAY_S = 86_400
 USER, KEY = "ann:user", "the-key-of-ann"
 DAEMONS = {"object-expirer": "object", "container-lifecycle": "container"}
-REAL_TIME = time.time
-
-
-class WallClock:
-    """The clock of the processes that run within `prefix`."""
-
-    def __init__(self, file):
-        file.write_bytes(bytes(8))
-        self._file = file
-        folder = Path(support.__file__).with_name("jumping_clock")
-        self.prefix = ["env", f"CLOCK_OFFSET_FILE={file}", f"PYTHONPATH={folder}"]
-        self.days = 0
-
-    def set(self, days):
-        self.days = days
-        with open(self._file, "r+b") as file:
-            os.pwrite(file.fileno(), struct.pack("q", days * DAY_S), 0)
-
-    def time(self):
-        return REAL_TIME() + self.days * DAY_S
 
 
 class Store:
