@@ -44,6 +44,11 @@ class _Stored(NamedTuple):
         parameters = split(self.row["hash"])[1]
         return "slo_etag" in parameters and "s3_etag" not in parameters
 
+    @property
+    def may_be_dynamic(self) -> bool:
+        """A listing shows only that a dynamic manifest is empty."""
+        return not (self.row["bytes"] or is_deleted(self.row["content_type"]))
+
 
 class SegmentUsers:
     """The searches of one pipeline. They share the manifests that were read last, because segments come in series."""
@@ -56,18 +61,25 @@ class SegmentUsers:
         name, listed = segment.obj or "", f"/{segment.container}/{segment.obj}"
         for key in possible_keys(name):
             for each in _stored(store, bucket, info, key):
-                if listed in self._segments(store, each) if each.is_manifest else _joins(store, each, listed):
+                if self._needs(store, each, listed):
                     yield key
         # A manifest can be copied to another key, or can list segments of any name.
         share = 1 if stated_key(name) is None else 10
         everything, manifests_left = _stored(store, bucket, info, ""), MANIFESTS_MAX // share
         for each in islice(everything, ROWS_MAX // share):
-            if each.is_manifest and listed in self._segments(store, each):
+            if not (each.is_manifest or (share == 1 and each.may_be_dynamic)):
+                continue
+            if self._needs(store, each, listed):
                 yield each.key
-            if not (manifests_left := manifests_left - each.is_manifest):
+            if not (manifests_left := manifests_left - 1):
                 break
         if share == 1 and next(everything, None) is not None:
             raise SearchIncomplete
+
+    def _needs(self, store: BoundStore, stored: _Stored, segment: str) -> bool:
+        if stored.is_manifest:
+            return segment in self._segments(store, stored)
+        return stored.may_be_dynamic and _joins(store, stored, segment)
 
     def _segments(self, store: BoundStore, manifest: _Stored) -> frozenset[str]:
         identity = manifest.name, manifest.row["hash"]  # The row has the MD5 of the manifest.
@@ -107,8 +119,6 @@ def _listed(store: BoundStore, name: ClientPath, depth: int) -> Iterator[str]:
 
 
 def _joins(store: BoundStore, stored: _Stored, segment: str) -> bool:
-    """Returns whether this is a dynamic manifest of the segment. A listing shows only that such an object is empty."""
-    if stored.row["bytes"] or is_deleted(stored.row["content_type"]):
-        return False
+    """Returns whether this is a dynamic manifest of the segment."""
     prefix = store.head(stored.name, if_expired=True).headers.get("x-object-manifest")
     return bool(prefix) and segment.startswith("/" + text_of(unquote(prefix or "", "latin-1")).removeprefix("/"))

@@ -173,6 +173,16 @@ def test_segments_are_kept_for_a_copied_or_a_dynamic_manifest_and_go_with_the_la
     assert films.ask("DELETE", segment).status == 403
 
 
+def test_a_dynamic_manifest_protects_segments_of_any_name(films):
+    with_trash(films)
+    used, unused = f"{films.segments}/abc/x", f"{films.segments}/abd/x"
+    assert [films.ask("PUT", path, b"ab").status for path in (used, unused)] == [201, 201]
+    assert films.swift("PUT", "video", x_object_manifest=f"{films.segments[1:]}/abc/").status == 201
+    assert [films.ask("DELETE", path).status for path in (used, unused)] == [403, 204]
+    films.rule(deny("s3:GetObject", arn(films, "video")))
+    assert films.ask("GET", used).status == 403
+
+
 @LONG
 def test_a_trash_that_is_off_keeps_the_segments_of_its_contents(films):
     with_trash(films)
