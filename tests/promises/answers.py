@@ -25,6 +25,8 @@ _LEFT_OUT = frozenset(
     | {"x-amz-id-2", "x-amz-replication-status", "x-amz-request-id"}
 )
 """What is about a request or the proxy that answers it, or about a daemon's progress, and not about what is stored."""
+_PERSONAL = "x-account-meta-temp-url-key"
+"""Its value depends on the reader, so only its presence is compared. A recorded temporary URL tests the stored key."""
 _BODY_MAX = 4096
 """Of a longer one the MD5 is kept."""
 _QUIET_S = 10.0
@@ -64,10 +66,10 @@ class Reply:
 def _differences(place: str, found: Any, recorded: Any) -> Iterator[str]:
     if isinstance(recorded, Mapping) and isinstance(found, Mapping):
         for key, value in recorded.items():
-            if key in found:
-                yield from _differences(f"{place}.{key}", found[key], value)
-            else:
+            if key not in found:
                 yield f"{place}.{key}: missing, recorded {value!r}"
+            elif key != _PERSONAL:
+                yield from _differences(f"{place}.{key}", found[key], value)
     elif isinstance(recorded, list) and isinstance(found, list) and len(found) == len(recorded):
         for index, pair in enumerate(zip(found, recorded, strict=True)):
             yield from _differences(f"{place}[{index}]", *pair)

@@ -71,6 +71,8 @@ _SECTIONS: dict[str, type[Settings]] = {
 _MODULES = ("objstore.config.sample", "objstore.config.units")
 """Run by `python -m`."""
 _VARIABLE = re.compile(r"\b(OBJSTORE|OS|ST)_[A-Z_]+|NOTIFY_SOCKET|WATCHDOG_USEC")
+_ADVISED_VARIABLE = re.compile(r"\b(OBJSTORE_[A-Z_]+)=")
+"""The variable of an option is derived from its flag, and appears in the source only if a message names it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -244,8 +246,9 @@ def _variables() -> Iterator[tuple[str, Offer]]:
     for path in (ROOT / "objstore").rglob("*.py"):
         text = path.read_text()
         for node in ast.walk(ast.parse(text)) if _VARIABLE.search(text) else ():
-            if isinstance(node, ast.Constant) and isinstance(node.value, str) and _VARIABLE.fullmatch(node.value):
-                yield f"variable {node.value}", Offer()
+            if isinstance(node, ast.Constant) and isinstance(node.value, str):
+                names = [node.value] if _VARIABLE.fullmatch(node.value) else _ADVISED_VARIABLE.findall(node.value)
+                yield from ((f"variable {name}", Offer()) for name in names)
     for path in (ROOT / "bin").iterdir():
         yield from ((f"variable {found[0]}", Offer()) for found in _VARIABLE.finditer(path.read_text()))
 

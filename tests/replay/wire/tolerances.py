@@ -49,6 +49,8 @@ CLOCK_HEADERS: Mapping[str, frozenset[str]] = {
 FREE_REQUEST_HEADERS: Mapping[str, str] = {
     "x-container-sysmeta-objstore-creator": "records whose usage a container is; the reference stores it unread",
     "x-object-sysmeta-objstore-nonce": "tells two equal versions with one id apart; the reference stores it unread",
+    "x-object-sysmeta-reference-authors": "who has stored a symlink; the reference stores it unread",
+    "x-object-transient-sysmeta-s3-reference-reads-authors": "the same for a dynamic manifest",
     "host": "names the peer or the client's host; never read",
     "connection": "we keep connections alive",
     "accept-encoding": "the reference's HTTP library adds it, sometimes twice; nothing is encoded",
