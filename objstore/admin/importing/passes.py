@@ -223,7 +223,7 @@ class ImportPass:
                 self.observer.notice(f"{pair.name}: the source's version ids are not kept, because {reason}")
             counts.unchanged += len(plan.versions) - len(missing)
             counts.foreign_keys += plan.has_foreign
-            if plan.has_work(rechecks=rechecks):
+            if plan.has_work(rechecks=rechecks or plan.has_grants):
                 progress.files += 1
                 progress.size_bytes += sum(version.size_bytes for version in missing)
                 yield key
@@ -232,7 +232,8 @@ class ImportPass:
         return plan_key(*self.journal.listed(key), self.journal.records(pair.name, key))
 
     def _job(self, pair: BucketPair, key: str, done: SimpleQueue[KeyImport], *, rechecks: bool) -> TransferJob:
-        plan, work = self._plan(pair, key), KeyImport(pair, self.journal, key, rechecks=rechecks, is_dry=self.is_dry)
+        plan = self._plan(pair, key)
+        work = KeyImport(pair, self.journal, key, rechecks=rechecks or plan.has_grants, is_dry=self.is_dry)
 
         def run() -> JobResult:
             work.run(plan, self.pause)

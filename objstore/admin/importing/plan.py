@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from objstore.admin.importing.model import ImportRecord
 from objstore.copying.recovery import owners_of
+from objstore.copying.s3.attributes import ACL
 from objstore.copying.version import ListedObject
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.version_names import NULL
@@ -53,6 +54,11 @@ class KeyPlan:
     def adopted(self) -> list[ListedObject]:
         """The copies that equal a version of the source, although the import did not write them."""
         return [each.copy for each in self.versions if each.copy is not None and each.record is None]
+
+    @property
+    def has_grants(self) -> bool:
+        """Whether the import has given a copy an ACL. No listing shows that the source has withdrawn it."""
+        return any(each.record is not None and each.record.content.attributes.get(ACL) for each in self.versions)
 
     def has_work(self, *, rechecks: bool) -> bool:
         """Returns whether the key needs a request, a change of the journal, or a line in the report."""

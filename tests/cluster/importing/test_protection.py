@@ -146,6 +146,15 @@ def test_an_object_is_not_copied_without_the_tags_for_which_the_policy_denies_it
     assert new.keys(f"/{name}-copy") == []
 
 
+def test_an_ordinary_pass_withdraws_an_acl(cluster, old, name, run):
+    ok(old.put(f"/{name}/key", b"1", PUBLIC))
+    run()
+    assert anonymous_status(cluster, f"/{name}-copy/key") == 200
+    ok(old.put(f"/{name}/key?acl", headers={"x-amz-acl": "private"}))
+    run()
+    assert anonymous_status(cluster, f"/{name}-copy/key") == 403
+
+
 def test_an_acl_that_was_changed_here_is_not_widened(cluster, old, new, name, run):
     put_setting(old, f"/{name}?versioning", VERSIONING.format("Enabled"))
     ok(old.put(f"/{name}/key", b"1", {"x-amz-acl": "authenticated-read"}))
