@@ -62,6 +62,12 @@ def test_an_earlier_state_is_read_restored_and_the_restore_is_undone(damaged):
 
 
 @pytest.mark.long
+def test_a_restore_to_before_the_period_of_the_trash_deletes_nothing(damaged):
+    code, _, problem = damaged.commands("restore", damaged.name, "--to", "8d ago", "-y")
+    assert (code, "nothing is deleted" in problem, damaged.state()) == (0, True, DAMAGED)
+
+
+@pytest.mark.long
 def test_a_write_during_the_prompt_is_kept_and_reported(damaged):
     class Keyboard(everyday.Terminal):
         def readline(self):

@@ -51,34 +51,41 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _restore(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where, state = arguments.place, _wanted_state(account, arguments, terminal)
+    where = arguments.place
+    state, is_complete = _wanted_state(account, arguments, terminal)
     changes, objects = (restore.planned_steps(account, where, each, **state) for each in ("", ALL))
     steps = restore.with_missing(account, where.container, changes, objects)
-    wanted = (step for step in steps if not (arguments.keep_new and step.action == restore.DELETE))
+    # In an incomplete state, an object whose version has left the trash cannot be told from a new one.
+    may_delete = is_complete and not arguments.keep_new
+    wanted = (step for step in steps if may_delete or step.action != restore.DELETE)
     return run_plan(account, arguments, terminal, wanted, Workers(CONCURRENCY, account.session.stop))
 
 
 def _restore_into(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
     account, where, into = s3.account, arguments.place, arguments.into
-    objects = restore.planned_steps(account, where, ALL, **_wanted_state(account, arguments, terminal))
+    state, _ = _wanted_state(account, arguments, terminal)
+    objects = restore.planned_steps(account, where, ALL, **state)
     workers = Workers(CONCURRENCY, account.session.stop)
     copy = partial(restore.execute_copy, s3, ServerCopier(account, workers), where.container, into)
     return run_plan(account, arguments, terminal, restore.steps_into(account, objects, where, into), workers, copy)
 
 
-def _wanted_state(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> dict[str, str]:
-    """Returns the snapshot or the time that --to names, and shows how it was understood."""
+def _wanted_state(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> tuple[dict[str, str], bool]:
+    """Returns the snapshot or the time that --to names, and whether its versions are kept. Shows how it was read."""
     where, text = arguments.place, arguments.to
     trash_days = int(bucket_headers(account, where.container).get(TRASH_DAYS, "0"))
     if is_snapshot_name(text) and restore.has_snapshot(account, where, text):
         terminal.stderr.write(f"as of the snapshot {text}\n")
-        return {"snapshot": text}
+        return {"snapshot": text}, True
     try:
         at = past_time(text)
     except argparse.ArgumentTypeError as error:
         hint = "; the bucket has no such snapshot either" if is_snapshot_name(text) else ""
         raise CommandError(f"--to {error}{hint}", code=USAGE) from None
     terminal.stderr.write(f"as of {described(at, time.time())}, which is --to {at.normal}\n")
-    if trash_days and at.seconds < time.time() - trash_days * DAY_S:
-        terminal.report_problem(f"the trash keeps versions for {trash_days} days, so that state may be incomplete")
-    return {"at": at.normal}
+    is_complete = not trash_days or at.seconds >= time.time() - trash_days * DAY_S
+    if not is_complete:
+        terminal.report_problem(
+            f"the trash keeps versions for {trash_days} days, so that state may be incomplete, and nothing is deleted"
+        )
+    return {"at": at.normal}, is_complete
