@@ -153,8 +153,8 @@ class OwnSettings(Settings):
         "4",
         number(4, LATEST_FORMAT),
         "The newest format in which servers store data. With 5, buckets on packed policies keep their versions in the "
-        "native format, which Swift and release 0.4 cannot read. With 6, databases also have checksums and a second "
-        "copy of their settings, which Swift and release 0.5 cannot maintain. A new cluster with a packed policy has "
+        "native format, which Swift cannot read. With 6, databases also have checksums and a second "
+        "copy of their settings, which Swift cannot maintain. A new cluster with a packed policy has "
         "6. Change it with `objstore config set`, which checks all nodes and buckets, and undoes format 6 if you "
         "lower it.",
         advanced=True,

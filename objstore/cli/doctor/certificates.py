@@ -44,7 +44,7 @@ def certificate_warnings(servers: Sequence[ServerFile], now: datetime) -> Iterat
     if proxy and console and proxy.settings.cert_file and not console.settings.cert_file:
         yield DoctorFinding(
             "tls",
-            "the proxy uses HTTPS, but the console uses plain HTTP, which exposes the keys of those who log in",
+            "the proxy uses HTTPS, but the console uses plain HTTP, which exposes its sessions and objects",
             f"copy cert_file and key_file to {console.ini.path}, or start with --tls-cert and --tls-key",
         )
 

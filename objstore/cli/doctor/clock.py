@@ -77,7 +77,7 @@ def check_clock_skew(
         side = "ahead of" if seconds > 0 else "behind"
         yield DoctorFinding(
             "clock",
-            f"the clock of {ip} is {abs(seconds):.0f} s {side} this node's: the newer of two writes may be lost, "
+            f"the clock of {ip} is {abs(seconds):.0f} s {side} this node's: its writes are misdated, "
             "and one node may reject S3 clients that another accepts",
             "synchronize both with chrony or systemd-timesyncd",
         )
