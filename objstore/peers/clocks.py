@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from email.utils import parsedate
 from statistics import median
 
-from objstore.consistency.quorum import majority
+from objstore.consistency.quorum import majority, quorum_size
 from objstore.core.errors import ClocksUnavailable
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.ring.model import ReplicaLocation
@@ -49,7 +49,7 @@ def is_confirmed_by_peers(client: NodeClient, nodes: Iterable[ReplicaLocation]) 
         for lead, reply in _leads(client, {node.replication_address[0]: node for node in nodes}.values(), time.time)
         if reply.is_success and reply.headers.get(UNCONFIRMED_CLOCK) != str(boot_id())
     ]
-    return any(votes) and 2 * sum(votes) >= len(votes)
+    return any(votes) and sum(votes) >= quorum_size(len(votes))
 
 
 def _leads(

@@ -58,7 +58,7 @@ def retire_removed(directory: ClusterDirectory) -> None:
         journal.note(directory, _AUTHOR, "user", "remove", name)
     present = {user.identity: user.generation for user in UserFile.open(directory.proxy_conf, Fs()).users()}
     if present != known:
-        Fs().replace_file(str(directory.etc / FILE_NAME), json.dumps(present, indent=1).encode(), 0o600)
+        Fs().replace_file(str(directory.etc / FILE_NAME), json.dumps(present, indent=1).encode(), 0o640)
 
 
 def check_removals(directory: ClusterDirectory) -> None:
