@@ -19,6 +19,7 @@ _NAME_CHARACTERS = 256
 _conventional = re.compile(
     r"(.+?)/(?:objstore/[^/]+|(?:slo/[0-9.]+|[0-9]+\.[0-9]+)/[0-9]+/[0-9]+)/[0-9]{8}", re.DOTALL
 ).fullmatch
+_dynamic_prefix = re.compile(r".+/[0-9]+\.[0-9]+/([0-9]{1,19})/[0-9]+/", re.DOTALL).fullmatch
 _is_digest = re.compile("[0-9a-f]{64}").fullmatch
 _has_digit = re.compile("[0-9]").search
 
@@ -37,6 +38,12 @@ def stated_key(segment: str) -> str | None:
     """Returns the key of a segment whose name follows one of the conventions, or None."""
     found = _conventional(segment)
     return None if found is None or _is_digest(found[1]) else found[1]
+
+
+def stated_size(prefix: str) -> int | None:
+    """Returns the size of a dynamic large object whose prefix follows python-swiftclient's convention, or None."""
+    found = _dynamic_prefix(prefix)
+    return None if found is None else int(found[1])
 
 
 def possible_keys(segment: str) -> list[str]:

@@ -238,6 +238,19 @@ def test_a_version_without_its_segments_is_not_restored(films, damage):
     assert films.ask("PUT", f"/{films.name}/a", query=restore, who="alt:guest").status == 403
 
 
+@pytest.mark.parametrize(("method", "number"), [("DELETE", 1), pytest.param("PUT", 3, marks=LONG)])
+def test_a_dynamic_large_object_is_restored_only_with_the_size_that_its_prefix_states(films, method, number):
+    films.set_versioning("Enabled")
+    prefix = f"{films.segments}/d/1.5/6/2/"
+    assert [films.ask("PUT", f"{prefix}0000000{each}", b"ab").status for each in range(3)] == [201] * 3
+    version = films.swift("PUT", "d", x_object_manifest=prefix[1:]).headers["x-object-version-id"]
+    assert films.swift("PUT", "d", f"version-id={version}&restore").status == 201
+    films.put("d", b"later")
+    assert films.ask(method, f"{prefix}0000000{number}", b"x" * (method == "PUT")).status < 300
+    assert films.swift("PUT", "d", f"version-id={version}&restore").status == 409
+    assert films("GET", "/d").body == b"later"
+
+
 # Readers of the bucket alone
 
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from objstore.authz.check import denial
 from objstore.authz.request_parser import VERSION_PARAMETER
 from objstore.core.names import ClientPath, quoted, wsgi_of
+from objstore.core.segment_names import stated_size
 from objstore.core.uploads import UPLOAD_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -65,20 +66,28 @@ def restore_refusal(app: WSGIApp, environ: Environ, path: ClientPath) -> Respons
     try:
         head = read("HEAD", environ["PATH_INFO"], version)
         is_static = is_manifest(head.header_list) and UPLOAD_ID not in head.headers
-        is_empty = "x-object-manifest" in head.headers and head.headers.get("content-length") == "0"
-        if not head.is_success or not (is_static or is_empty):
+        is_damaged = _is_damaged_dynamic(head.headers)
+        if not head.is_success or not (is_static or is_damaged):
             return None
         names = list(missing(environ["PATH_INFO"], version, 1)) if is_static else []
     except OperationRefused as refused:
         return refused.response
     except BrokenManifest as error:
         return _conflict(f"its manifest is broken: {error}")
-    if is_empty:
-        return _conflict("its segments are missing.")
+    if is_damaged:
+        return _conflict("its segments are missing or changed.")
     if not names:
         return None
     which = quoted(names[0][1:]) + (f" and {len(names) - 1} more" if len(names) > 1 else "")
     return _conflict(f"segments are missing or changed: {which}")
+
+
+def _is_damaged_dynamic(headers: Mapping[str, str]) -> bool:
+    """Returns whether this is a dynamic large object that is empty, or lacks the size that its prefix states."""
+    if "x-object-manifest" not in headers or "content-length" not in headers:
+        return False
+    size_bytes = int(headers["content-length"])
+    return not size_bytes or stated_size(headers["x-object-manifest"]) not in (None, size_bytes)
 
 
 def _conflict(cause: str) -> Response:
