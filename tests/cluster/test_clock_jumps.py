@@ -99,8 +99,8 @@ def test_a_jump_ahead_takes_effect_only_when_it_is_confirmed(store):
     store.assert_kept()
     store.wait_for_lead(365)
     code, output, _ = objstore("status", store.cluster.directory.root)
-    assert code in (1, 3), output  # Until its next pass, the replication also seems to be a year late.
-    assert "the clock is 365 days ahead" in output and "objstore confirm-time --cluster" in output
+    assert code == 3 and "days ago" not in output, output
+    assert "Cause: the clock is 365 days ahead" in output and "objstore confirm-time --cluster" in output
     code, output, _ = objstore("confirm-time", store.cluster.directory.root)
     assert (code, output) == (0, "confirmed the clock, which was 365 days ahead of the last confirmed time\n")
     store.assert_ended()

@@ -14,15 +14,20 @@ def describe_lead(lead_s: float) -> str:
     return f"{abs(lead_s) / unit_s:,.0f} {unit} {'ahead of' if lead_s > 0 else 'behind'} the last confirmed time"
 
 
-def clock_problems(directory: ClusterDirectory, node: str) -> list[HealthProblem]:
+def clock_lead_s(directory: ClusterDirectory) -> float:
+    """Returns how far the clock is ahead of the last confirmed time."""
     try:
         anchor = TimeRecord.of(directory).read()
     except OSError:  # Other problems report a directory that cannot be read.
-        return []
-    if anchor is None or not anchor.lead_s:
+        return 0.0
+    return 0.0 if anchor is None else anchor.lead_s
+
+
+def clock_problems(lead_s: float, node: str) -> list[HealthProblem]:
+    if not lead_s:
         return []
     text = (
-        f"the clock{f' of {node}' if node else ''} is {describe_lead(anchor.lead_s)}, so lifecycle rules, the trash, "
+        f"the clock{f' of {node}' if node else ''} is {describe_lead(lead_s)}, so lifecycle rules, the trash, "
         f"expiry and the end of locks are suspended{' there' if node else ''}"
     )
     return [HealthProblem(ClusterHealth.DEGRADED, "clock", node, text)]

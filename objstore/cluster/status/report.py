@@ -35,7 +35,7 @@ from objstore.cluster.health.rules import (
 from objstore.cluster.local.servers import PROXY_NODE, recon_directories, scan_servers
 from objstore.cluster.setup.linked_drives import links
 from objstore.cluster.status.certificates import certificate_findings
-from objstore.cluster.status.clock import clock_problems
+from objstore.cluster.status.clock import clock_lead_s, clock_problems
 from objstore.cluster.status.collect import ProbedDrives, gather
 from objstore.cluster.status.damage import damage_problems, unmoved_problem
 from objstore.cluster.status.policies import configured_policies, fragment_problems
@@ -130,15 +130,16 @@ def cluster_status(
     sharding = _latest_reports(directory, partial(sharding_reports, now_s=now_s), lambda report: report.bucket)
     late = [problem for node, queue in events if (problem := event_problem(node, queue, now_s, started_s)) is not None]
     configs = dict(sorted({**facts.others.configs, own_name: local_summary(directory)}.items()))
+    lead_s = clock_lead_s(directory)
     reasons = [
-        *health_problems(facts, now_s),
+        *clock_problems(lead_s, own_name),
+        *health_problems(facts, now_s - max(lead_s, 0.0)),  # A jump of the clock makes no pass late.
         *fragment_problems(configured_policies(directory), facts.reconstruction),
         *_takeover_problems(directory, facts, own_name),
         *damage_problems(facts, read_losses(directory)),
         *certificates.result(),
         *late,
         *site_problems(site_summary(directory)),
-        *clock_problems(directory, own_name),
         *filter(None, (lag_problem(node, lag, now_s - started_s) for node, lag in lags)),
         *filter(None, (sharding_problem(node, report) for node, report in sharding)),
         *(config_problem(node, text) for node, text in config_problems(configs)),
