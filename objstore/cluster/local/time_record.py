@@ -26,16 +26,20 @@ _LOCK_S = 10.0
 
 @dataclass(frozen=True, slots=True)
 class TimeRecord:
-    """The file, and the folder of its locks. The methods that change it raise OSError and LockTimeout."""
+    """The file, and the folder of its locks. The methods that change it raise OSError and LockTimeout.
+
+    is_in_directory: The folder is part of a cluster directory. Any other is the operator's to create.
+    """
 
     path: Path
     locks: Path
+    is_in_directory: bool = False
 
     @classmethod
     def of(cls, directory: ClusterDirectory) -> TimeRecord:
         """A directory that is lost with its container has the file in etc, which is copied to the drives."""
         cache = directory.root / "cache"
-        return cls((directory.etc if directory.is_disposable else cache) / NAME, cache)
+        return cls((directory.etc if directory.is_disposable else cache) / NAME, cache, is_in_directory=True)
 
     @classmethod
     def beside(cls, swift_dir: Path, recon_cache: Path) -> TimeRecord:
@@ -81,7 +85,8 @@ class TimeRecord:
     def _locked(self) -> Iterator[tuple[int, bool]]:
         """Excludes other writers. Yields the holders' file, and whether another process or descriptor holds it."""
         fs = Fs()
-        self.locks.mkdir(exist_ok=True)
+        if self.is_in_directory:
+            self.locks.mkdir(exist_ok=True)
         with fs.lock_directory(str(self.locks), _LOCK_S):
             holders = os.open(self.locks / f"{NAME}.lock", os.O_RDONLY | os.O_CREAT, 0o644)
             try:

@@ -138,3 +138,9 @@ def test_writes_are_not_dated_back_and_deletions_do_not_age(machine, monkeypatch
     assert UniqueTimestampClock(SystemClock()).now().seconds == NOW_S
     machine.wall_s += 2 * YEAR_S
     assert retention_s(RECLAIM_AGE_S, Timestamp.from_seconds(machine.wall_s), machine.wall_s) > YEAR_S
+
+
+def test_a_missing_recon_cache_is_not_created(tmp_path):
+    with pytest.raises(OSError):
+        TimeRecord.beside(tmp_path, tmp_path / "recon").join()
+    assert not (tmp_path / "recon").exists()
