@@ -35,6 +35,7 @@ from objstore.http.wsgi.environ import WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access import segment_guard
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.conditions import conditional
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
@@ -42,6 +43,7 @@ from objstore.object_access.order import Order
 from objstore.object_access.permissions import read_denial, require, write_denial
 from objstore.object_access.request import ObjectRequest, as_call, is_enabled
 from objstore.object_access.request_events import has_long_body
+from objstore.object_access.segment_users import SegmentUsers
 from objstore.object_access.store import ObjectStore
 from objstore.object_access.subrequests import path_of, with_version
 from objstore.object_access.terms import WriteTerms
@@ -55,7 +57,6 @@ from objstore.object_layer import (
     removal_checks,
     restore_plans,
     restore_terms,
-    segment_guard,
 )
 from objstore.object_layer.conversion import requests as conversion
 from objstore.object_layer.entries.listing import of_both_formats
@@ -63,7 +64,6 @@ from objstore.object_layer.formats import format_of
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
 from objstore.object_layer.restores import parameter_problem
-from objstore.object_layer.segment_users import SegmentUsers
 from objstore.object_layer.snapshots.reads import list_snapshot
 from objstore.object_layer.upload_records import RememberedRecords
 from objstore.object_layer.uploads import StoredUpload, UploadContainer, UploadedPart

@@ -53,9 +53,9 @@ from objstore.middleware.objects.versioning.remaining import (
 )
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.request import as_call, check_not_converted, is_enabled, null_version_deletion
+from objstore.object_access.segment_guard import DELETED_WITH
 from objstore.object_access.subrequests import internal_environ, read_current
 from objstore.object_layer.removal_checks import WOULD_SUCCEED
-from objstore.object_layer.segment_guard import DELETED_WITH
 from objstore.object_layer.service import ObjectService
 from objstore.runtime.concurrency.bounded_map import bounded_map
 

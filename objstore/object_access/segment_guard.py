@@ -26,7 +26,7 @@ from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.permissions import require
 from objstore.object_access.request import ObjectRequest
-from objstore.object_layer.segment_users import SearchIncomplete, SegmentUsers
+from objstore.object_access.segment_users import SearchIncomplete, SegmentUsers
 
 DELETED_WITH = "objstore.deleted_with"
 """The environ key of the bucket and the key of the manifest with which a segment is deleted, as its last version."""
