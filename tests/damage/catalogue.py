@@ -98,7 +98,9 @@ KINDS = (
     FileKind("damaged configuration", r"etc\.damaged-\d+/.+", Scope.NOTHING, 0),  # Only damage creates it.
     FileKind("sync record", r"cache/[^/]+/votes-[^/]+", Scope.DRIVE, 2),
     FileKind("daemon cache", r"cache/[^/]+/([^/]+\.(recon(\.new)?|agreements)|rows-[^/]+)", Scope.NOTHING, 3),
-    # Only the supervisor's processes have these, and test_real_directory.py damages them.
+    # Only the supervisor's processes use these, and test_real_directory.py damages them.
+    FileKind("known users", r"etc/users\.json", Scope.NOTHING, 0),
+    FileKind("confirmed time", r"(cache|etc)/confirmed-time(\.lock)?", Scope.NOTHING, 0),
     FileKind("statistics", r"cache/(usage\.db(-\w+)?|requests\.day|records/.+)", Scope.NOTHING, 0),
     FileKind("counter", r"cache/counters/[^/]+", Scope.NOTHING, 0),
     FileKind("wake stamp", r"cache/[^/]+/(activity|awake-[^/]+)", Scope.NOTHING, 0),

@@ -9,7 +9,10 @@ from tests.damage.damage import Candidates, Damage, Harm
 from tests.damage.structures import Region
 from tests.support.cluster import Cluster, until
 
-SUPERVISORS_KINDS = ("wake stamp", "statistics", "rsync settings", "log file", "supervisor's file")
+SUPERVISORS_KINDS = (
+    "wake stamp", "statistics", "rsync settings", "log file", "supervisor's file", "counter", "known users",
+    "confirmed time",
+)  # fmt: skip
 
 
 def new_cluster(root):
@@ -43,6 +46,7 @@ def test_a_file_of_an_unknown_kind_is_noticed(tmp_path):
 def test_only_real_processes_and_damage_create_the_kinds_that_no_seed_chooses():
     assert {each.name for each in KINDS if not each.weight} == {
         *SUPERVISORS_KINDS,
+        "ballast",
         "quarantined file",
         "damage marker",
         "damaged configuration",

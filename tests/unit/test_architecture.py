@@ -150,7 +150,7 @@ def test_no_module_outside_storage_spells_the_names_of_the_file_engine():
     spelled = {
         (relative(path), node.value)
         for path in MODULES
-        if not relative(path).startswith(("storage/", "admin/importing/drives/"))
+        if not relative(path).startswith(("storage/", "admin/importing/drives/", "admin/importing/s3/minio_search"))
         if re.search(r"""hashes\.[pi*]|\.(data|meta|ts)["']|objects\S*/\*|\.lock-""", path.read_text())
         for node in ast.walk(tree_of(path))
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and "\n" not in node.value

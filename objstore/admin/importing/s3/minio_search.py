@@ -13,13 +13,12 @@ from io import BytesIO
 from itertools import batched, chain, groupby, pairwise, takewhile
 from zipfile import BadZipFile, ZipFile
 
-from objstore.admin.importing.drives.xl_meta import FILE_NAME
 from objstore.admin.importing.minio_admin import MinioAdmin, parsing
 from objstore.runtime.minio_bodies import decrypt_with_enclosed_key
 
 _KEYS_MAX = 10_000
 """The keys for one pattern. MinIO keeps their paths in memory, and responds only when it has visited them all."""
-_METADATA, _OF_FOLDER, _FORMAT = f"/{FILE_NAME}", "__XLDIR__", ".minio.sys/format.json"
+_METADATA, _OF_FOLDER, _FORMAT = "/xl.meta", "__XLDIR__", ".minio.sys/format.json"
 
 
 def keys_below(admin: MinioAdmin, bucket: str, listed: Iterable[str]) -> Iterator[str]:

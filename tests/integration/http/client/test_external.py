@@ -478,7 +478,7 @@ def test_what_is_no_forward_proxy_is_refused(url):
 def test_a_process_whose_libraries_have_green_sockets_asks_over_tls(authority, tmp_path):
     """As proxies do: the standard library's ssl is another one there."""
     script = f"""
-from objstore.http.client.external import Outgoing, ServiceUnreachable, Trust
+from objstore.http.client.external import ServiceClient, ServiceTrust, ServiceUnreachable
 from objstore.http.transport.tls import server_context
 from tests.support.http import running_server
 from objstore.runtime import green
@@ -488,10 +488,10 @@ def app(environ, start_response):
     return [b"ok"]
 with running_server(app, tls=server_context({authority.issue("127.0.0.1")!r}, None)) as server:
     url = f"https://127.0.0.1:{{server.port}}/"
-    assert Outgoing(trust=Trust({authority.ca_file!r})).request("GET", url).body == b"ok"
-    assert Outgoing(trust=Trust(is_insecure=True)).request("GET", url).body == b"ok"
+    assert ServiceClient(trust=ServiceTrust({authority.ca_file!r})).request("GET", url).body == b"ok"
+    assert ServiceClient(trust=ServiceTrust(is_insecure=True)).request("GET", url).body == b"ok"
     try:
-        Outgoing().request("GET", url)
+        ServiceClient().request("GET", url)
     except ServiceUnreachable as error:
         assert "not trusted" in str(error)
     else:

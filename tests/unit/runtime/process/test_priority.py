@@ -8,7 +8,7 @@ from objstore.runtime.process.priority import BACKGROUND, Priority, background
 
 _SHOW = """
 import ctypes, os, platform
-from objstore.runtime.process.priority import Priority, give_way, take
+from objstore.runtime.process.priority import Priority, lower_priority, set_priority
 problems = {call}
 number = {{"x86_64": 252, "aarch64": 31}}[platform.machine()]
 io = ctypes.CDLL(None).syscall(number, 1, 0)
@@ -47,19 +47,19 @@ def test_the_most_urgent_daemon_of_a_process_counts(told, started, expected):
 @pytest.mark.parametrize("more", [0, 12], ids=["usual", "nicer already"])
 def test_background_work_gives_way(more):
     usual = min(os.getpriority(os.PRIO_PROCESS, 0) + more, 19)
-    assert _show("give_way()", more=more) == (max(usual, BACKGROUND.niceness), 2, 6, "[]")
+    assert _show("lower_priority()", more=more) == (max(usual, BACKGROUND.niceness), 2, 6, "[]")
 
 
 def test_a_process_takes_what_it_is_told():
-    assert _show("take(Priority(19, 3, 2))") == (19, 3, 0, "[]")
+    assert _show("set_priority(Priority(19, 3, 2))") == (19, 3, 0, "[]")
 
 
 def test_nothing_told_changes_nothing():
-    assert _show("take(Priority())") == _show("[]")
+    assert _show("set_priority(Priority())") == _show("[]")
 
 
 def test_what_the_kernel_refuses_is_said_and_no_more():
     drop = "(os.setgid(65534), os.setuid(65534)) if os.geteuid() == 0 else None"
-    niceness, _, _, refused = _show(f"({drop}, take(Priority(-5)))[1]")
+    niceness, _, _, refused = _show(f"({drop}, set_priority(Priority(-5)))[1]")
     assert niceness == os.getpriority(os.PRIO_PROCESS, 0)
     assert "nice_priority = -5" in refused and "Nice=" in refused
