@@ -141,7 +141,7 @@ GROUPS = {
         _client("replicate", "replicate.command", "copy a bucket continuously to another store, and verify the copy"),
         _client("replicate target", "replicate.target", "add, list, change and remove the stores that take replicas"),
         Command("site", "cluster.site", "pair the cluster with a second site, and fail over or back"),
-        Command("recovery-key", "cluster.recovery_key", "show or replace the key that restores a lost directory"),
+        Command("recovery-key", "recovery_key", "show or replace the key that restores a lost directory"),
         Command("rescue", "rescue.command", "copy the unencrypted objects from drives, without a secret or a cluster"),
     ),
 }
