@@ -7,7 +7,7 @@ from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.http.telemetry.request_history import MINUTES, HistoryInterval, Minute, merge_histories, read
+from objstore.http.telemetry.request_history import HistoryInterval, Minute, merge_histories, read
 
 STEP = 5
 """The minutes per span in the reports that nodes exchange. Longer spans must be multiples of it."""
@@ -16,16 +16,6 @@ RECENT_MINUTES = 60
 RESPONSE_TIMEOUT_S = 4.0
 """The deadline for all other nodes together."""
 _SLOW = 0.99
-
-
-def request_day(directory: ClusterDirectory, now_s: float, step: int) -> list[dict[str, Any]]:
-    """Returns the local proxy's spans, oldest first. The list is empty until the first minute has ended.
-
-    step: The minutes per span, which must divide a day evenly.
-    Raises OSError.
-    """
-    assert MINUTES % step == 0
-    return [_to_json(span) for span in read(directory.request_history, now_s, step)]
 
 
 def cluster_day(directory: ClusterDirectory, now_s: float, step: int) -> tuple[list[dict[str, Any]], dict[str, str]]:

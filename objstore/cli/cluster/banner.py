@@ -99,11 +99,6 @@ def banner_fields(directory: ClusterDirectory, *, shows_key: bool, has_console: 
     return fields
 
 
-def first_user(directory: ClusterDirectory) -> User | None:
-    """Returns the first user in the proxy's configuration, or None if there is no tempauth user."""
-    return next(iter(all_users(directory)), None)
-
-
 def region_for(s3: S3Settings) -> str:
     """Returns the region to suggest to clients.
 

@@ -43,7 +43,6 @@ _PORT_STEP = 10
 _PORT_LAST = 60000
 _SETTINGS_MAX = 10_000
 _SWIFT_CONF_MAX = 1 << 20
-SHARED_MAX = 4 << 20
 
 
 @dataclass(frozen=True, slots=True)
