@@ -32,7 +32,7 @@ LOGOUTS_ENTRY = "sessions.logouts"
 LOGOUTS_MAX = 1000
 """The list of this many logouts fits into one entry."""
 _LOGOUTS_OF_USER = 20
-"""A full list first combines the logouts of a user who has more than these, which affects nobody else."""
+"""A full list first combines the logouts of a user who has more than these, which affects no other user."""
 _CHALLENGE_S = 300
 _USER_DIGITS, _NONCE_BYTES = 12, 10
 

@@ -55,7 +55,7 @@ def _restore(account: Account, arguments: argparse.Namespace, terminal: Terminal
     state, is_complete = _wanted_state(account, arguments, terminal)
     changes, objects = (restore.planned_steps(account, where, each, **state) for each in ("", ALL))
     steps = restore.with_missing(account, where.container, changes, objects)
-    # In an incomplete state, an object whose version has left the trash cannot be told from a new one.
+    # In an incomplete state, an object whose version has left the trash cannot be distinguished from a new one.
     may_delete = is_complete and not arguments.keep_new
     wanted = (step for step in steps if may_delete or step.action != restore.DELETE)
     return run_plan(account, arguments, terminal, wanted, Workers(CONCURRENCY, account.session.stop))
