@@ -13,9 +13,9 @@ from tests.support.packages import programs
 idle_clock.install()
 
 from objstore.runtime import green  # noqa: E402
-from tests.support import open_traffic  # noqa: E402
+from tests.support import identities  # noqa: E402
 
-open_traffic.use_in_this_thread()
+identities.use_in_this_thread()
 
 # With the default of 700 allocations between collections, the garbage collector takes a tenth of the CPU time.
 gc.set_threshold(50_000)

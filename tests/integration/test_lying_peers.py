@@ -34,8 +34,8 @@ from tests.support import databases
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.clock import SimClock
 from tests.support.databases import container_databases, make_container, row
+from tests.support.identities import OPEN
 from tests.support.objects import ts
-from tests.support.open_traffic import OPEN
 from tests.support.passes import make_runner
 from tests.support.raw_peers import raw_peer
 from tests.support.rings import ring_of

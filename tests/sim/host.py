@@ -322,9 +322,9 @@ def install() -> None:
 
 
 def _install_identity() -> None:
-    from tests.support import open_traffic
+    from tests.support import identities
 
-    open_traffic.use_in_all_threads()
+    identities.use_in_all_threads()
 
 
 def _install_load() -> None:

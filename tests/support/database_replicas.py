@@ -30,7 +30,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.databases import NOW, row
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 
 ACCOUNT = "AUTH_v"
 LOGGER = logging.getLogger("objstore.test")

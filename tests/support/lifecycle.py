@@ -21,8 +21,8 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from tests.support.identities import OPEN
 from tests.support.object_filters import FilteredClient
-from tests.support.open_traffic import OPEN
 from tests.support.s3_site import S3Site
 
 DAY_S = 86400.0

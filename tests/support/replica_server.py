@@ -10,7 +10,7 @@ from objstore.http.client.api import ConnectionPool
 from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
 from objstore.ring.model import ReplicaLocation
 from tests.support.http import running_server
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.rings import make_device
 
 

@@ -36,7 +36,7 @@ from objstore.runtime.disk.green_fs import GreenFs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.engine import DiskEngine
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 
 RECENT = float(int(time.time()) - 3600)
 """One hour ago. The servers use the real clock, so this must be much more recent than the reclaim age."""

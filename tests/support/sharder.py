@@ -27,7 +27,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.wire.consistency.lease import LEASE_S
 from objstore.wire.request import OF_A_DAEMON
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.storage_nodes import eventually
 
 

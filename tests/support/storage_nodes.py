@@ -39,7 +39,7 @@ from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from tests.support import idle_clock
 from tests.support.databases import merge_pending_rows
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device
 from tests.support.stored_formats import STORED_FORMAT

@@ -17,7 +17,7 @@ from objstore.wire.shard_routes import ShardRoutes
 from tests.support.database_replicas import Replicas
 from tests.support.databases import NOW, row
 from tests.support.entry_rows import expected_page, live_rows, marker, removal, shown_rows, version
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.sharder import ShardWorld
 from tests.support.sharding import Sharding
 from tests.support.storage_nodes import StorageNodes, eventually

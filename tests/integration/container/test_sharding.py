@@ -36,8 +36,8 @@ from objstore.wire.consistency.times import DIGEST, TIMES
 from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.damaged_nodes import damage_database
 from tests.support.database_replicas import Replicas, run_pass
+from tests.support.identities import OPEN
 from tests.support.live_databases import when_unlocked
-from tests.support.open_traffic import OPEN
 from tests.support.sharding import Sharding
 from tests.support.storage_nodes import StorageNodes, eventually
 

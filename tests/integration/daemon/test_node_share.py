@@ -8,7 +8,7 @@ from objstore.daemon.node_share import NodeShares, belongs_to_process, can_conne
 from objstore.http.client.api import ConnectionPool
 from objstore.ring.model import Ring
 from tests.support.clock import SimClock
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.rings import make_device, make_ring
 
 NODES = [f"10.0.0.{number}:6200" for number in range(1, 6)]

@@ -11,7 +11,7 @@ from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.wire.batch import REQUESTS_AT_MOST, BatchItemResponse, encode_response
 from tests.support.clock import SimClock
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.raw_peers import raw_peer
 
 pytestmark = pytest.mark.usefixtures("idle_time")

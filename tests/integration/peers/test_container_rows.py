@@ -16,7 +16,7 @@ from objstore.runtime import green
 from objstore.runtime.net.listen import listen
 from objstore.wire.container_update import Redirect
 from tests.support.clock import SimClock
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.rings import make_device
 
 HEADERS = {"x-timestamp": "0000000005.00000", "x-size": "3"}

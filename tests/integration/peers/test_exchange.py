@@ -12,7 +12,7 @@ from objstore.http.client.api import ConnectionPool
 from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
 from objstore.runtime import green
 from objstore.runtime.concurrency import running_time
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.storage_nodes import eventually
 
 BODY = bytes(range(256)) * 65536

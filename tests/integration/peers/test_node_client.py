@@ -12,7 +12,7 @@ from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.runtime import green
 from tests.support.clock import SimClock
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.raw_peers import raw_node, raw_peer
 
 pytestmark = pytest.mark.usefixtures("idle_time")

@@ -9,8 +9,8 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.queue_rows import QueueRows, Removal
 from objstore.wire.container_update import ContainerUpdate
 from tests.support.backends import SECRETS
+from tests.support.identities import OPEN
 from tests.support.objects import ts
-from tests.support.open_traffic import OPEN
 from tests.support.raw_peers import raw_peer
 from tests.support.rings import ring_of
 

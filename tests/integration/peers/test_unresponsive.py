@@ -8,8 +8,8 @@ from objstore.peers import unresponsive as module
 from objstore.peers.unresponsive import UnresponsiveServers, options
 from objstore.runtime import green
 from tests.support.http import wait_until
+from tests.support.identities import OPEN
 from tests.support.limits import Frozen, settle
-from tests.support.open_traffic import OPEN
 
 A, B, C = ("10.0.0.1", 6200), ("10.0.0.1", 6201), ("10.0.0.2", 6200)
 

@@ -15,7 +15,7 @@ from objstore.replication.backfill import Backfill
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.storage_nodes import FILES, Away, StorageNodes, forget_settings
 from tests.support.sync_states import make_stale
 

@@ -15,7 +15,7 @@ from objstore.proxy.readiness import service, survey
 from objstore.ring.model import Ring
 from objstore.runtime import green
 from tests.support.http import running_server
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.rings import make_ring
 
 

@@ -17,7 +17,7 @@ from objstore.inventory.formats import PeerConfirmation
 from objstore.runtime.disk.devices import Devices
 from tests.support.database_replicas import LOGGER, Replicas
 from tests.support.databases import row, time_of
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.storage_nodes import StorageNodes
 
 ROWS = [row(f"o{number}") for number in range(5)]

@@ -31,8 +31,8 @@ from objstore.wire.replication.replicate_database import FilePiece
 from tests.integration.replication import test_db_at_rest as at_rest
 from tests.integration.replication.databases import test_sender as db_sender
 from tests.support.backends import container_server
+from tests.support.identities import OPEN
 from tests.support.object_server import ObjectNode
-from tests.support.open_traffic import OPEN
 from tests.support.replication import Copies, make_replicator, run_pass
 from tests.support.storage_nodes import FILES, StorageNodes
 from tests.support.wsgi import call

@@ -18,7 +18,7 @@ from objstore.wire.update_targets import UpdateTarget
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.clock import SimClock
 from tests.support.databases import LOGGER, make_container
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.wsgi import call
 
 PATH = "/sdb1/7/AUTH_a/c"

@@ -6,7 +6,7 @@ import pytest
 
 from objstore.http.client.pool import ConnectionPool
 from objstore.runtime import green
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 
 POOLS = {
     "threads": (lambda: green.ThreadPool(1), lambda: (green.ThreadPool.end_idle_threads(), green.ThreadPool.load())),

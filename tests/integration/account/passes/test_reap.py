@@ -20,8 +20,8 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.database_replicas import Replicas
+from tests.support.identities import OPEN
 from tests.support.late_daemons import LateClock
-from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import FILES, StorageNodes
 
 ACCOUNT = "AUTH_v"

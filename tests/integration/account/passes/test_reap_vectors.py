@@ -12,7 +12,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.http import running_server
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.replica_server import ReplicaServer
 from tests.support.rings import make_device
 from tests.support.wire import exchanges

@@ -14,7 +14,7 @@ from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.ports import PortBlock
 from tests.support.storage_nodes import FILES, StorageNodes, eventually
 

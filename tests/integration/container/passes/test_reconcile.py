@@ -25,7 +25,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.wire.container_update import ContainerUpdate
 from tests.support.clock import SimClock
 from tests.support.encryption import encrypting
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.pipeline import RecordingApp
 from tests.support.storage_nodes import ProxyClient, StorageNodes
 from tests.support.wire import headers_sent

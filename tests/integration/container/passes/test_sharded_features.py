@@ -26,8 +26,8 @@ from tests.integration.cli.tools.test_account_audit import audit
 from tests.integration.container.passes.test_reconcile import WRONG, Misplacement
 from tests.integration.object.passes.test_expire import Expiry
 from tests.support.database_replicas import Replicas, run_pass
+from tests.support.identities import OPEN
 from tests.support.moves import MoveWorld
-from tests.support.open_traffic import OPEN
 from tests.support.sharder import ShardWorld
 from tests.support.sharding import Sharding
 from tests.support.storage_nodes import StorageNodes, eventually

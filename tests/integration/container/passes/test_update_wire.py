@@ -19,7 +19,7 @@ from objstore.runtime.disk.devices import Devices
 from tests.replay.wire.sink import Sink
 from tests.support.backends import SECRETS
 from tests.support.databases import VECTORS, container_databases
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.passes import make_runner
 from tests.support.rings import make_device
 

@@ -22,7 +22,7 @@ from objstore.runtime import green
 from tests.support.descriptors import open_descriptors
 from tests.support.http import running_server, stand_for, unanswering_address, wait_until
 from tests.support.http_script import scripted_server
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 

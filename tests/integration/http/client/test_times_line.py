@@ -11,7 +11,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from tests.support.http import wait_until
 from tests.support.http_script import scripted_server
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.rings import make_device
 
 CHANGED = b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: objstore-times/2\r\n\r\n"

@@ -4,7 +4,7 @@ import pytest
 
 from objstore.http.client.api import ConnectionPool, request
 from tests.support.http import running_server
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 
 
 def echo(environ, start_response):

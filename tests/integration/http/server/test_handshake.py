@@ -22,7 +22,7 @@ from objstore.node.admission import is_public
 from objstore.runtime import green
 from objstore.wire.handshake import CHALLENGE, HELLO, NONCE_BYTES, Hello, accept_challenge, accept_hello
 from tests.support.http import PATIENCE_S, RawClient, running_server
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 
 KEY, OTHER_KEY = b"k" * 32, b"o" * 32
 TOKEN = "Bearer token"

@@ -29,7 +29,7 @@ from objstore.wire.container_update import update_request
 from objstore.wire.expiry_queue import ExpiryQueue
 from tests.support.clock import SimClock
 from tests.support.damaged_nodes import damage_database
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.pipeline import RecordingApp
 from tests.support.storage_nodes import StorageNodes
 from tests.support.wire import headers_sent

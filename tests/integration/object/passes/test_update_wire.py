@@ -25,7 +25,7 @@ from objstore.storage.outbox import pending
 from objstore.storage.outbox.pending import DeferredUpdate
 from tests.replay.wire.sink import Sink
 from tests.support.backends import POLICIES, SECRETS
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.passes import make_runner
 from tests.support.rings import make_device
 from tests.unit.object.test_wire import VECTORS

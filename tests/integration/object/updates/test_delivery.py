@@ -12,8 +12,8 @@ from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime.green import Future, sleep, spawn
 from objstore.wire.container_update import ContainerUpdate
 from tests.support.clock import SimClock
+from tests.support.identities import OPEN
 from tests.support.limits import Frozen
-from tests.support.open_traffic import OPEN
 
 TARGET = ContainerReplica("127.0.0.1", 6201, "/sda/7/AUTH_a/c ü")
 

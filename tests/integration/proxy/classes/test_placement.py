@@ -25,7 +25,7 @@ from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.runtime import green
 from tests.support.clock import SimClock
 from tests.support.encryption import encrypting
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.s3_uploads import ACCOUNT, Upload
 from tests.support.storage_classes import CLASS, COLD, ClassWorld
 from tests.support.storage_nodes import eventually

@@ -17,9 +17,9 @@ from tests.integration.account.passes import test_reap
 from tests.integration.object.passes.test_watchers import Says
 from tests.integration.proxy.erasure.conftest import LARGE, SMALL, body_of, running
 from tests.support.auditing import UNPACED, audit
+from tests.support.identities import OPEN
 from tests.support.lifecycle import LifecycleWorld
 from tests.support.moves import MoveWorld
-from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import PART_POWER
 from tests.support.sync_world import SyncWorld, write_realms
 

@@ -30,7 +30,7 @@ from tests.integration.http.server.test_handshake import FixedTraffic, both_mode
 from tests.integration.proxy.write import test_batched_write as batched
 from tests.integration.proxy.write.test_batched_write import PATH, connected_proxy, http_writes
 from tests.support.http import running_server
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.replication import Copies
 from tests.support.storage_nodes import eventually
 from tests.support.wsgi import call

@@ -20,7 +20,7 @@ from objstore.http.client.peer_identity import (
 )
 from objstore.wire.consistency.times import CONSISTENCY
 from objstore.wire.identity import CLUSTER, REFUSED, cluster_id
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 
 PREVIOUS = {CONSISTENCY: "strong"}
 FILES = {"swift.conf": b"conf", "account.ring.gz": b"account", "object.ring.gz": b"object"}

@@ -20,7 +20,7 @@ from objstore.runtime import green
 from objstore.wire import part_holds
 from objstore.wire.expiry_queue import ExpiryQueue
 from tests.support.clock import SimClock
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import StorageNodes
