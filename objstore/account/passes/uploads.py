@@ -30,6 +30,7 @@ from objstore.account.passes.uploads_settings import AccountUploadReaperSettings
 from objstore.config.settings import reads
 from objstore.core.existence import ContainerProof, Existence
 from objstore.core.names import SHARDS_PREFIX
+from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import (
     UploadState,
     after_parts,
@@ -96,7 +97,7 @@ class AccountUploadReaper:
     """The Pass of the account-upload-reaper.
 
     addresses, port: They identify this node's drives in the account ring.
-    abandoned_s: The age at which an incomplete upload is removed; 0 means never.
+    abandoned_s: The time without a new part after which an incomplete upload is removed; 0 means never.
     orphans: The uploads that wait for their second examination.
     """
 
@@ -180,7 +181,8 @@ class AccountUploadReaper:
                 if not (is_gone or self._is_due(state, upload)):
                     continue
                 with _skipped_on_failure(job, upload, counts):
-                    if is_gone or state is UploadState.OPEN or not self._may_be_committed(uploads.upload(key, upload)):
+                    is_in_use = self._has_recent_part if state is UploadState.OPEN else self._may_be_committed
+                    if is_gone or not is_in_use(uploads.upload(key, upload)):
                         self._end(turn, uploads.upload(key, upload), state, counts)
                 if self.clock.monotonic() > turn.until_s:
                     self._markers[job.key] = row["name"]
@@ -210,6 +212,10 @@ class AccountUploadReaper:
             if self.clock.monotonic() > turn.until_s:
                 self._markers[job.key] = after_parts(upload)
                 return
+
+    def _has_recent_part(self, upload: StoredUpload) -> bool:
+        abandoned = Timestamp.from_seconds(self._now_s() - self.abandoned_s)
+        return any(part.is_later_than(abandoned.ticks) for part in upload.parts())
 
     def _may_be_committed(self, upload: StoredUpload) -> bool:
         """Returns whether a request that an abort or another completion has overtaken may still store the object."""

@@ -14,7 +14,7 @@ class AccountUploadReaperSettings(DaemonSettings):
 
     interval: float = setting("3600", decimal(0), "Seconds from the start of one pass to the start of the next.")
     abandoned_after_days: float = setting(
-        "30", decimal(0), "Days after which an incomplete upload is aborted and its parts are removed; 0: never."
+        "30", decimal(0), "Days without a new part after which an incomplete upload is aborted; 0: never."
     )
     internal_client_conf_path: str = setting(
         "", text, "An internal-client.conf with the pipeline to use; empty: the proxy and the filters it needs."

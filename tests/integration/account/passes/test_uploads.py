@@ -87,6 +87,14 @@ def test_an_upload_is_given_up_when_it_has_taken_too_long(nodes, s3, bucket, upl
     assert bool(to_go(s3, bucket)) is is_gone
 
 
+def test_an_upload_is_kept_while_parts_arrive(nodes, s3, bucket, upload, monkeypatch):
+    later = LateClock(29 * DAY_S).now()
+    with monkeypatch.context() as patched:
+        patched.setattr(SystemClock, "now", lambda _: later)
+        upload.put(2, b"yyyy")
+    assert [reap(nodes, s3, bucket, days) for days in (31, 60)] == [{}, {"removed": 1}]
+
+
 @pytest.mark.long
 @pytest.mark.both_formats
 def test_parts_of_an_object_that_went_unnoticed_are_removed(nodes, s3, bucket, upload):
