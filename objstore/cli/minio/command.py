@@ -23,7 +23,7 @@ from objstore.cli.minio import (
     takeover,
     volumes,
 )
-from objstore.cli.minio.equivalents import warning_for
+from objstore.cli.minio.equivalents import lost_protection, warning_for
 from objstore.cli.minio.redundancy import scheme_for
 from objstore.cli.minio.variables import SECRETS, MinioVariables
 from objstore.cli.minio.volumes import MinioVolumes
@@ -126,6 +126,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.json:
         terminal = log_options.with_json_problems(terminal)
     variables, warn = MinioVariables.load(terminal.environ, terminal.report_problem), terminal.report_problem
+    if problem := lost_protection(variables):
+        raise CommandError(problem, code=USAGE)
     for flag in (*_IGNORED_SWITCHES, *_IGNORED):
         if getattr(arguments, flag[2:].replace("-", "_")) is not None:
             warn(f"warning: {flag} has no effect; objstore config get --all lists objstore's settings")

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from objstore.cli.minio.variables import MinioVariables
+
 _SET = "use objstore config set with"
 _EQUIVALENTS = (
     (
@@ -48,6 +50,21 @@ _EQUIVALENTS = (
     (r"CI_CD|ROOTDRIVE_.*|ROOTDISK_.*", "objstore accepts drives on the system's disk without it"),
 )
 _OTHERWISE = "objstore has no such setting; objstore config get --all lists those that it has"
+_PROTECTIONS = {
+    "MINIO_POLICY_PLUGIN_URL": "requests that the plugin denies would be allowed; use the policies of objstore iam",
+    "MINIO_POLICY_OPA_URL": "requests that the agent denies would be allowed; use the policies of objstore iam",
+    "MINIO_KMS_KES_ENDPOINT": "the keys would be on this machine; see doc/operations/encryption.md for key managers",
+    "MINIO_KMS_SERVER": "the keys would be on this machine; see doc/operations/encryption.md for key managers",
+}
+_ROOT_ACCESS = "MINIO_API_ROOT_ACCESS"
+
+
+def lost_protection(variables: MinioVariables) -> str:
+    """Returns why a start is refused if it would ignore a variable that protects MinIO's data, or else ''."""
+    lost = {name: why for name, why in _PROTECTIONS.items() if variables.text(name)}
+    if not variables.is_on(_ROOT_ACCESS, True):
+        lost[_ROOT_ACCESS] = "the root keys would work; give them new, secret values"
+    return "; ".join(f"{name} is not supported: {why}, and remove the variable" for name, why in lost.items())
 
 
 def warning_for(name: str) -> str:

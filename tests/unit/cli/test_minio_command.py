@@ -195,6 +195,25 @@ def test_flags_that_only_tune_minio_get_a_warning_and_one_that_restricts_it_is_r
     assert code == 2 and "--interface is not supported" in error
 
 
+@pytest.mark.parametrize(
+    ("name", "value", "code"),
+    [
+        ("MINIO_API_ROOT_ACCESS", "off", 2),
+        ("MINIO_API_ROOT_ACCESS", "on", 0),
+        ("MINIO_POLICY_PLUGIN_URL", "http://127.0.0.1:1", 2),
+        ("MINIO_POLICY_OPA_URL", "http://127.0.0.1:1", 2),
+        ("MINIO_KMS_KES_ENDPOINT", "https://127.0.0.1:1", 2),
+        ("MINIO_KMS_SERVER", "https://127.0.0.1:1", 2),
+        ("MINIO_KMS_KES_ENDPOINT", "", 0),
+    ],
+)
+def test_a_variable_that_protects_minio_and_would_have_no_effect_is_refused(tmp_path, monkeypatch, name, value, code):
+    monkeypatch.setattr("objstore.cli.cluster.up._run", lambda *arguments: 0)
+    environ = {"OBJSTORE_LOG": "files", "MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": "a password", name: value}
+    result, _, error = objstore("server", tmp_path / "data", environ=environ)
+    assert (result, f"{name} is not supported" in error) == (code, bool(code))
+
+
 def test_the_package_does_not_install_the_name_minio():
     root = IMAGE.parents[1]
     assert "minio" not in tomllib.loads((root / "pyproject.toml").read_text())["project"]["scripts"]
