@@ -79,7 +79,7 @@ from objstore.proxy.handlers.object_read import ObjectReads
 from objstore.proxy.handlers.object_write import ObjectWrites
 from objstore.proxy.handlers.replication_targets import TARGET_REQUESTS, respond_about_targets
 from objstore.proxy.handlers.snapshot_guard import SnapshotGuard
-from objstore.proxy.headers import ignore_owner_headers
+from objstore.proxy.headers import changes_owner_headers
 from objstore.proxy.identities.service import StoredIdentities
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.missing_filters import MissingFilters
@@ -353,8 +353,8 @@ class ProxyApp:
             denied = denial(request)
             if denied is not None:
                 return denied
-            if not is_owner(request):
-                ignore_owner_headers(request.environ)
+            if not is_owner(request) and changes_owner_headers(request.environ):
+                return page(HTTPStatus.FORBIDDEN, "Only an owner may change ACLs, sync settings and keys of links.")
         return handler(request, path)
 
 

@@ -126,8 +126,6 @@ def hide_owner_headers(headers: dict[str, str]) -> None:
         headers.pop(name, None)
 
 
-def ignore_owner_headers(environ: Environ) -> None:
-    """Removes the headers that only the owner may set or remove from a request. The rest of the request still
-    applies."""
-    for key in _OWNER_KEYS & environ.keys():
-        del environ[key]
+def changes_owner_headers(environ: Environ) -> bool:
+    """Returns whether a request sets or removes a header that only the owner may change."""
+    return environ["REQUEST_METHOD"] in ("PUT", "POST") and not _OWNER_KEYS.isdisjoint(environ)

@@ -55,12 +55,14 @@ _NEVER_STORED = {
     "HTTP_X_VERSIONS_LOCATION": "X-Versions-Location",
 }
 _OTHER_OPERATIONS = {
+    "GET": ("version-id", "at"),
+    "HEAD": ("version-id", "at"),
     "PUT": ("multipart-manifest", "extract-archive", "version-id"),
     "POST": ("bulk-delete", "version-id"),
     "DELETE": ("bulk-delete", "version-id", "if-latest"),
 }
-"""Parameters that turn a write into a different operation. Such a request is refused, because dropping the parameter
-would perform a write that the client did not intend."""
+"""Parameters that turn a request into a different operation. It is refused, because dropping the parameter would
+return a version or perform a write that the client did not intend."""
 _TARGET = "content-location"
 """The response header that names the target of a symlink. It is shown only if outgoing_allow_headers lists it."""
 _VERSIONS = frozenset({"v1", "v1.0"})

@@ -450,16 +450,14 @@ def test_whoever_may_write_does_not_change_what_is_the_owners(proxy, container, 
         changed = proxy.request(
             method, container, {**given, "X-Container-Meta-A": "b"}, environ={AUTHORIZE: _may_write}
         )
-        assert changed.status == (202 if method == "PUT" else 204)
+        assert changed.status == 403
         after = _owners_view(proxy, container)
-        assert (after[header.lower()], after["x-container-meta-a"]) == (before, "b")
+        assert (after[header.lower()], after.get("x-container-meta-a")) == (before, None)
 
 
-def test_a_container_made_by_somebody_else_has_no_settings_of_the_owner(proxy):
-    made = proxy.put("/v1/AUTH_a/made", {**OWNERS_ALONE, "X-Container-Meta-A": "b"}, environ={AUTHORIZE: _may_write})
-    shown = _owners_view(proxy, "/v1/AUTH_a/made")
-    assert made.status == 201 and shown["x-container-meta-a"] == "b"
-    assert not {name.lower() for name in OWNERS_ALONE} & shown.keys()
+def test_somebody_else_cannot_create_a_container_with_settings_of_the_owner(proxy):
+    made = [proxy.put("/v1/AUTH_a/made", headers, environ={AUTHORIZE: _may_write}) for headers in (OWNERS_ALONE, {})]
+    assert [each.status for each in made] == [403, 201]
 
 
 @pytest.mark.long

@@ -294,7 +294,8 @@ def test_a_link_shows_an_object_and_not_its_manifest(go):
 
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 @pytest.mark.parametrize(
-    "parameter", [*sorted(f"{name}=get" for name in NOT_SIGNED), "symlink", "symlin%6b=get", "%73ymlink=get"]
+    "parameter",
+    [*sorted(f"{name}=get" for name in NOT_SIGNED - {"version-id", "at"}), "symlink", "symlin%6b=get", "%73ymlink=get"],
 )
 def test_a_read_by_link_ignores_what_is_not_signed(go, method, parameter):
     plain = go(method).environ["QUERY_STRING"]
@@ -312,6 +313,8 @@ def test_every_parameter_of_the_api_is_decided():
 @pytest.mark.parametrize(
     ("method", "parameter"),
     [
+        ("GET", "version-id=1.0"),
+        ("HEAD", "at=now"),
         ("PUT", "extract-archive=tar"),
         ("PUT", "version-id=1.0"),
         ("POST", "bulk-delete"),
@@ -321,7 +324,7 @@ def test_every_parameter_of_the_api_is_decided():
         ("DELETE", "version%2Did=1.0"),
     ],
 )
-def test_a_parameter_does_not_make_another_change_of_a_link(go, method, parameter):
+def test_a_parameter_does_not_make_another_operation_of_a_link(go, method, parameter):
     reply = go(method, query=f"&{parameter}")
     assert reply.status == 400 and not go.inner.seen
 
