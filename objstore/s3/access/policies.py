@@ -11,6 +11,7 @@ from objstore.authz.iam.directory import USER
 from objstore.authz.iam.service import IDENTITIES, IdentitiesUnavailable, IdentityService
 from objstore.authz.policy.document import POLICY_BYTES_MAX, AccessPolicy
 from objstore.authz.policy.validation import read_policy
+from objstore.authz.s3_acl import ALL_USERS, READ, Grant, Grants, has_swift_only_readers
 from objstore.core.errors import BadRequest
 from objstore.core.long_values import joined
 from objstore.http.status import HTTPStatus
@@ -116,8 +117,10 @@ def status(call: S3Call) -> Response:
     access = access_of(call, info)
     if access.policy is None and not call.settings.minio.has_status_without_policy:
         raise _no_policy(call)
-    grants = access.effective(bucket_grants(call, info))
-    is_public = any(each is not None and each.is_public for each in (access.policy, grants))
+    grants = bucket_grants(call, info)
+    if has_swift_only_readers(info.read_acl):  # S3's ACL cannot show that anyone may read the objects.
+        grants = Grants(grants.owner, (Grant(READ, ALL_USERS),))
+    is_public = any(each is not None and each.is_public for each in (access.policy, access.effective(grants)))
     return Response(
         HTTPStatus.OK, {"content-type": "application/xml"}, document("PolicyStatus", [("IsPublic", is_public)])
     )

@@ -523,6 +523,13 @@ def test_whether_a_bucket_is_public(site, acl, statement, expected):
     assert b"<IsPublic>%b</IsPublic>" % expected in site.s3(MAIN, "GET", f"/{name}?policyStatus").body
 
 
+def test_a_bucket_whose_objects_anyone_may_read_through_a_swift_acl_is_public(site):
+    name = site.bucket()
+    site.s3(MAIN, "PUT", f"/{name}?policy", policy(name, {"Action": "s3:GetObject", "Principal": {"AWS": "test"}}))
+    assert site.swift(MAIN, "POST", f"/{name}", x_container_read=".r:*").status == 204
+    assert b"<IsPublic>true</IsPublic>" in site.s3(MAIN, "GET", f"/{name}?policyStatus").body
+
+
 def test_new_buckets_as_aws_makes_them(nodes):
     site = Site(nodes.proxy(), aws_bucket_defaults="yes")
     name = site.bucket()
