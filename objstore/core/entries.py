@@ -23,9 +23,11 @@ HAS_ENTRIES = "objstore-entries"
 """The system metadata of a bucket that keeps its versions as entries."""
 HIDDEN = "x-object-transient-sysmeta-s3-hidden"
 """Marks a version that is not current even while it is the latest entry, because it has expired or the Swift API has
-deleted the key. Requests that name its id still find it. The value is the expiry time, or else "true"."""
+deleted the key. Requests that name its id still find it. The value is the time of that change, with five
+decimals. Before format 7, and after a conversion, it is the expiry time in seconds or "true"."""
 HIDDEN_PARAMETER = ";swift_versions_hidden=1"
-"""The same mark, at the end of the content type in the version's row."""
+"""The same mark, at the end of the content type in the version's row. HIDDEN_SINCE and the time can follow it."""
+HIDDEN_SINCE = ";since="
 SHOWN_HIDDEN = "x-backend-objstore-hidden"
 """The same mark in the proxy's response, under a name that no copy takes over."""
 HIDES_VERSIONS = "objstore-hidden-versions"
@@ -92,7 +94,9 @@ def null_position(stored: Timestamp) -> Timestamp:
 
 def listed_type(content_type: str, headers: Mapping[str, str]) -> str:
     """Returns the content type for the row of an object with these stored headers."""
-    return content_type + HIDDEN_PARAMETER if headers.get(HIDDEN) else content_type
+    if not (hidden := headers.get(HIDDEN)):
+        return content_type
+    return content_type + HIDDEN_PARAMETER + (HIDDEN_SINCE + hidden if is_plain_time(hidden) else "")
 
 
 def is_shown(content_type: str) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from objstore.core.entries import HIDDEN_PARAMETER, entry_id, is_shown
+from objstore.core.entries import HIDDEN_PARAMETER, HIDDEN_SINCE, entry_id, is_shown
 from objstore.core.listing import MARK, POSITION
 from objstore.core.names import RESERVED
 from objstore.core.version_names import NULL, is_deleted
@@ -48,13 +48,19 @@ class ListedEntry(NamedTuple):
         """Whether the key exists while this is its latest entry."""
         return is_shown(self.row["content_type"])
 
+    @property
+    def hidden_since(self) -> str:
+        """When the entry was hidden, in the form of an id, or '' if it is not hidden or that is unknown."""
+        content_type: str = self.row["content_type"]
+        return content_type.partition(HIDDEN_PARAMETER + HIDDEN_SINCE)[2]
+
     def is_too_late(self, seal: int) -> bool:
         """Returns whether the row has arrived after the snapshot with this seal. A seal of 0 excludes no row."""
         return 0 < seal <= int(self.row.get(MARK, 0))
 
     def client_row(self) -> Row:
         """Returns the row under the key's name, without what only the store needs."""
-        row = {**self.row, "name": self.key, "content_type": self.row["content_type"].replace(HIDDEN_PARAMETER, "")}
+        row = {**self.row, "name": self.key, "content_type": self.row["content_type"].partition(HIDDEN_PARAMETER)[0]}
         row.pop(POSITION, None)
         row.pop(MARK, None)
         return row

@@ -48,7 +48,7 @@ def store_own_body(store: BoundStore, name: ClientPath) -> None:
             written = found.headers.get(WRITTEN, "").partition("_")[0]
             is_posted = written != found.changed.normal
             kept = {NULL_WRITTEN: written} if is_posted else {}
-            kept |= {HIDDEN: "true"} if SHOWN_HIDDEN in found.headers else {}
+            kept |= {HIDDEN: found.headers[SHOWN_HIDDEN]} if SHOWN_HIDDEN in found.headers else {}
             copy, order = ExactCopy(found.response, headers=kept), Exactly(follow_up_timestamp(found.changed))
             result = store.write(name, copy, order, WriteTerms(as_read, keeps_content=True))
             if not isinstance(result, Written | Overtaken):

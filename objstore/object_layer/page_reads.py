@@ -29,8 +29,8 @@ class PageReads:
         return min(wanted, self._store.page_rows or wanted)
 
     def rows(self, container: ClientPath, wanted: int, seal: int = 0, /, **query: str) -> list[Row]:
-        """Returns rows with their write times. For `seal`, see BoundStore.sealed(). Raises StoreUnavailable."""
-        query |= {"limit": str(self.size(wanted)), WRITE_TIMES: "true"}
+        """Returns rows, by default with write times. For `seal`, see BoundStore.sealed(). Raises StoreUnavailable."""
+        query = {WRITE_TIMES: "true", **query, "limit": str(self.size(wanted))}
         rows = self._store.sealed(seal).page(container, query)
         self._cost += len(rows) + _READ_COST
         return rows

@@ -5,7 +5,7 @@ from __future__ import annotations
 from objstore.core.entries import entry_name
 from objstore.core.entry_bounds import after_entries
 from objstore.core.entry_rows import ListedEntry, in_order
-from objstore.core.listing import OF_VERSIONS
+from objstore.core.listing import OF_VERSIONS, WRITE_TIMES
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import RESTORED_PARAMETER
 from objstore.core.version_names import NULL
@@ -35,7 +35,8 @@ class EntryHistory(BucketHistory):
         return rows + self._rows(1, prefix=last.key, marker=marker, end_marker=after_entries(last.key))
 
     def _rows(self, size: int, **query: str) -> list[Row]:
-        return self._reads.rows(self._bucket, size, **query, **{OF_VERSIONS: "true"})
+        """Each row has the time of its last change, because its position already tells when it was written."""
+        return self._reads.rows(self._bucket, size, **query, **{OF_VERSIONS: "true", WRITE_TIMES: ""})
 
 
 def _grouped(rows: list[Row]) -> list[KeyHistory]:
@@ -48,5 +49,7 @@ def _grouped(rows: list[Row]) -> list[KeyHistory]:
                 found[-1].current_id = version_id = entry.id
                 found[-1].linked = "" if version_id == NULL else version_id
         restores = pop_version_parameters(row).get(RESTORED_PARAMETER, "")
-        found[-1].versions.append(HistoryEntry(version_id, entry.position, entry.is_null, restores, row))
+        found[-1].versions.append(
+            HistoryEntry(version_id, entry.position, entry.is_null, restores, row, entry.hidden_since)
+        )
     return found

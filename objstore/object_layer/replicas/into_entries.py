@@ -137,7 +137,7 @@ class EntryMerge:
                 NULL_WRITTEN: at.normal,
             }
             if SHOWN_HIDDEN in opened.headers and not is_deleted(opened.headers["content-type"]):
-                headers[HIDDEN] = "true"
+                headers[HIDDEN] = opened.headers[SHOWN_HIDDEN]
             copy = ExactCopy(opened.response, headers=headers)
             stamp = Timestamp(max(null.changed.ticks, found.changed.ticks + 1), randrange(2, JITTER_OFFSETS))
             check_applied(self._store.write(name, copy, Exactly(stamp), WriteTerms(keeps_content=True)))

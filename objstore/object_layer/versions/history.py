@@ -1,7 +1,7 @@
 """Finds the version that each key had at a time, from the rows of a bucket and of its versions container.
 
 The version at a time is the last one that was written or made current by then. A key whose last version is a delete
-marker did not exist. The result does not change unless a version is deleted permanently.
+marker, or had expired, did not exist. The result does not change unless a version is deleted permanently.
 
 The reads have the system's permissions. The functions raise StoreUnavailable.
 """
@@ -46,6 +46,7 @@ class HistoryEntry(NamedTuple):
     its last POST as its id.
     is_null: Whether S3 calls it `null`.
     restores: The id of the version that it restores, or ''.
+    ended: When it expired or the Swift API deleted its key without a marker, in the form of an id, or ''.
     """
 
     id: str
@@ -53,6 +54,7 @@ class HistoryEntry(NamedTuple):
     is_null: bool
     restores: str
     row: Row
+    ended: str = ""
 
     @property
     def is_marker(self) -> bool:
@@ -87,7 +89,7 @@ class KeyHistory:
         found = next((version for version in self.versions if version.written <= at.normal), None)
         if found is not None and found.written <= self.linked <= at.normal:
             found = self.current or found  # Swift's PUT with a version id makes an older version current.
-        return None if found is None or found.is_marker else found
+        return None if found is None or found.is_marker or "" < found.ended <= at.normal else found
 
 
 RowOfKey = Callable[[KeyHistory], Row | None]

@@ -202,7 +202,9 @@ class KeyWrites:
                 return failure(HTTPStatus.CONFLICT)
             if not latest.position.is_version:
                 return self._remove_without_successor(change)
-            status = self._hiding(change, latest.position, latest.found, keeps_conditions=True).status
+            status = self._hiding(
+                change, latest.position, latest.found, change.stamp.normal, keeps_conditions=True
+            ).status
             if status not in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):
                 return Response(HTTPStatus.NO_CONTENT) if is_success(status) else failure(status)
         raise EntriesUnavailable
@@ -228,7 +230,7 @@ class KeyWrites:
                 if REMOVAL_HEADER not in response.headers:
                     return response
             is_shown = is_current and not found.headers.get(HIDDEN)
-            if self._hide(change, position, found, str(expiry_s) if is_shown else found.headers.get(HIDDEN, "")):
+            if self._hide(change, position, found, change.stamp.normal if is_shown else found.headers.get(HIDDEN, "")):
                 return Response(HTTPStatus.NO_CONTENT) if is_shown else failure(HTTPStatus.CONFLICT)
         raise EntriesUnavailable
 
@@ -240,7 +242,7 @@ class KeyWrites:
             found = previous.found
             if not found.is_found or bool(found.headers.get(HIDDEN)) == is_hidden or previous.is_marker:
                 return
-            if self._hide(change, previous.position, found, "true" if is_hidden else ""):
+            if self._hide(change, previous.position, found, change.stamp.normal if is_hidden else ""):
                 return
         raise EntriesUnavailable
 
@@ -256,7 +258,7 @@ class KeyWrites:
         change: ObjectChange,
         position: Position,
         found: ObjectReadResult,
-        hidden: str = "true",
+        hidden: str,
         *,
         keeps_conditions: bool = False,
     ) -> Response:

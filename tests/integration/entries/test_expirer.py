@@ -114,3 +114,21 @@ def test_a_client_with_x_if_delete_at_adds_a_marker(world, expiry):
     world.set_versioning("c", "Enabled")
     deletions = [world.s3.swift.delete(f"{ACCOUNT}/c/k", {"x-if-delete-at": str(at)}) for at in (1, expiry.at)]
     assert ([each.status for each in deletions], world.versions("c")) == ([412, 204], ["marker", "null"])
+
+
+def test_the_history_of_a_key_ends_when_its_version_expires_or_is_hidden(world, expiry, monkeypatch):
+    def keys_at(at):
+        return world.s3("GET", "c", query={"list-type": "2", "x-amz-objstore-at": str(at)}).texts("Key")
+
+    world.set_versioning("c", "Enabled")
+    put_expiring(world, expiry, "expired")
+    world.put("c", "hidden")
+    before = SystemClock().now().normal
+    assert world.s3.swift.delete(f"{ACCOUNT}/c/hidden", query="version-id=null").status == 204
+    expiry.wait_for_queue()
+    assert expiry.run() == {"success": 1}
+
+    monkeypatch.setattr(SystemClock, "now", lambda _: expiry.clock.now())
+    assert [keys_at(at) for at in (before, expiry.at - 1, expiry.at)] == [["expired", "hidden"], ["expired"], []]
+    assert world.s3("GET", "c", "expired", headers={"x-amz-objstore-at": "now"}).status == 404
+    assert json.loads(world.s3.swift.get(f"{ACCOUNT}/c", query="format=json&at=now&changes").body) == []

@@ -64,7 +64,7 @@ def result_of_entry_head(
 
 def has_hidden(task: ExpiryTask, headers: Mapping[str, str]) -> bool:
     """Returns whether an expirer has already hidden a version for this task. Its event may still be missing."""
-    return not task.is_unconditional and headers.get(SHOWN_HIDDEN) == _expiry_of(task)
+    return not task.is_unconditional and headers.get(SHOWN_HIDDEN) == task.at.normal
 
 
 def is_expirer_tombstone(task: ExpiryTask, headers: Mapping[str, str]) -> bool:
