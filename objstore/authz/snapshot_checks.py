@@ -17,6 +17,9 @@ from objstore.core.version_names import VERSION_LINK, is_deleted, version_name, 
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 
+REPLACES_METADATA = "objstore.replaces_metadata"
+"""Present in a client's POST that replaces an object's metadata, which a snapshot keeps too."""
+
 
 def plain_refusal(
     environ: Environ, names: tuple[str, str, str], info: ContainerInfo, *, unless_copied: bool = False
@@ -35,11 +38,11 @@ def plain_refusal(
 
 
 def post_refusal(environ: Environ, names: tuple[str, str, str], info: ContainerInfo) -> Response | None:
-    """Refuses a POST that would change the content of an object, or turn it into a delete marker."""
+    """Refuses a POST that would change an object's content or metadata, or turn it into a delete marker."""
 
     def keeps_content(stored: Mapping[str, str]) -> bool:
         is_same = environ.get("HTTP_X_OBJECT_MANIFEST") == stored.get("x-object-manifest")
-        return is_same and not is_deleted(environ.get("CONTENT_TYPE", ""))
+        return is_same and not (REPLACES_METADATA in environ or is_deleted(environ.get("CONTENT_TYPE", "")))
 
     return _refusal(environ, names, info, keeps_content)
 

@@ -53,10 +53,20 @@ def _matching(keys: Iterator[tuple[str, Row | None]]) -> RowOfKey:
 def _change(history: KeyHistory, wanted: Row | None) -> Row | None:
     """Returns the step for a key that does not show the wanted version."""
     if wanted is not None:
-        return None if history.shows(wanted["version_id"]) else _step(history, wanted)
+        return (
+            None if history.shows(wanted["version_id"]) and not _is_altered(history, wanted) else _step(history, wanted)
+        )
     if (current := history.current) is None:
         return None
     return _step(history, past.listed_row(history, current)) | {"action": "delete"}
+
+
+def _is_altered(history: KeyHistory, wanted: Row) -> bool:
+    """Returns whether the current version is a restore of the wanted one whose metadata has changed since."""
+    current = history.current
+    if current is None or current.id == wanted["version_id"]:
+        return False
+    return bool(current.row["last_modified"] != Timestamp.parse(current.written).isoformat)
 
 
 def _last_loss(history: KeyHistory) -> Row | None:

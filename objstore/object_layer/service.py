@@ -61,6 +61,7 @@ from objstore.object_layer import (
 from objstore.object_layer.conversion import requests as conversion
 from objstore.object_layer.entries.listing import of_both_formats
 from objstore.object_layer.formats import format_of
+from objstore.object_layer.metadata_changes import replace_metadata
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
 from objstore.object_layer.restores import parameter_problem
@@ -110,6 +111,11 @@ class ObjectService:
         return self.change(request, lambda: self._run(request, locked, versioned, legacy.put))
 
     def post(self, request: ObjectRequest) -> SubResponse:
+        if request.is_s3 or not request.info.has_entries:
+            return self._post(request)
+        return responding(partial(replace_metadata, self._post, self.put), self.store, request)
+
+    def _post(self, request: ObjectRequest) -> SubResponse:
         return self._run(request, locks.post, format_of(request.info).post, _without_versions)
 
     def delete(self, request: ObjectRequest) -> SubResponse:

@@ -21,7 +21,7 @@ from objstore.core.names import ClientPath, is_reserved, text_of
 from objstore.core.stubs import Stub
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
+from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES, SOURCE
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, bad_request, page, retry_needed
 from objstore.object_access.unversioned_writes import versioning_refusal
@@ -142,6 +142,9 @@ class ObjectWrites:
         check_metadata(
             request.headers(), "object", self._services.cluster.limits, request.environ.get(META_VALUE_LENGTH)
         )
+        # Filters and daemons repeat the stored type, which may have such parameters.
+        if SOURCE not in request.environ and (refused := _reserved_type_refusal(request.header("content-type") or "")):
+            return refused
         change = self._change(request, path, *authorized, may_expire=True)
         post = self._keys.post if _is_of_key(change, path) else self._post_object
         return self._acknowledged(change, post(change))
@@ -360,11 +363,18 @@ class ObjectWrites:
             text_of(given)
         except BadRequest:
             return bad_request("Please specify a valid UTF-8 content-type")
-        if any(part.strip().lower().startswith("swift_") for part in given.split(";")[1:]):
-            return page(HTTPStatus.BAD_REQUEST, "Invalid Content-Type, swift_* is not a valid parameter name.")
+        if (refused := _reserved_type_refusal(given)) is not None:
+            return refused
         if own:
             environ["CONTENT_TYPE"] = given + own
         return None
+
+
+def _reserved_type_refusal(content_type: str) -> Response | None:
+    """Refuses the parameters by which the store marks sizes, delete markers and hidden versions."""
+    if any(part.strip().lower().startswith("swift_") for part in content_type.split(";")[1:]):
+        return page(HTTPStatus.BAD_REQUEST, "Invalid Content-Type, swift_* is not a valid parameter name.")
+    return None
 
 
 def _post_response(outcome: Overwritten | Response) -> Response:

@@ -1,5 +1,6 @@
 """Snapshots through both APIs: their contents, what they keep, who may use them, and their schedule."""
 
+import json
 import random
 import time
 from base64 import b64encode
@@ -13,6 +14,7 @@ from objstore.config.cluster import load_cluster
 from objstore.container.passes.lifecycle.snapshots import SnapshotUpkeep
 from objstore.core import snapshots
 from objstore.core.snapshots import alias_of, snapshots_container
+from objstore.core.undo import AT, CHANGES, SNAPSHOT
 from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_layer import page_reads
@@ -246,20 +248,51 @@ def test_tags_are_shared_with_the_bucket_but_a_post_cannot_replace_the_content(b
     bucket.snapshot()
     bucket("PUT", "/k?tagging", b"<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>")
     assert bucket("GET", "/k?tagging", at="s").texts("Value") == ["b"]
-    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}/other").status == 403
-    assert bucket.swift("POST", "k", content_type="application/x-deleted;swift_versions_deleted=1").status in (400, 403)
+    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}/other").status in (202, 403)
+    assert bucket.swift("POST", "k", content_type="application/x-deleted;swift_versions_deleted=1").status == 400
     assert bucket.contents() == {"k": b"body"}
 
 
-def test_a_swift_post_changes_an_unlocked_version_of_a_snapshot_in_a_bucket_with_object_lock(bucket):
+@pytest.fixture
+def native(nodes):
+    if not nodes.has_native_format:
+        pytest.skip("Swift's format shares the metadata with the snapshot")
+
+
+@pytest.mark.parametrize("is_versioned", [True, False], ids=["version", "null version"])
+def test_a_swift_post_leaves_the_metadata_in_a_snapshot_and_a_restore_undoes_it(native, site, is_versioned):
+    def shown(**at):
+        headers = bucket("HEAD", "/k", **at).headers
+        return headers["content-type"], {name: text for name, text in headers.items() if "-meta-" in name}
+
+    def planned():
+        query = f"format=json&{AT}=now&{CHANGES}=&{SNAPSHOT}=s"
+        return json.loads(site.swift(OWNER, "GET", f"/{bucket.name}", query=query).body)
+
+    bucket, first = Bucket(site, is_versioned=is_versioned), ("text/first", {"x-amz-meta-a": "1"})
+    bucket("PUT", "/k", b"body", content_type="text/first", x_amz_meta_a="1")
+    bucket.set_versioning("Enabled")
+    bucket.snapshot()
+    for _ in ("the version of the snapshot", "a restore of it"):
+        for value in "23":
+            assert bucket.swift("POST", "k", content_type="text/second", x_object_meta_b=value).status == 202
+        assert (shown(at="s"), shown()) == (first, ("text/second", {"x-amz-meta-b": "3"}))
+        assert bucket("GET", "/k").body == b"body"
+
+        (step,) = planned()
+        assert bucket.swift("PUT", "k", f"version-id={step['version_id']}&restore").status == 201
+        assert (shown(), planned()) == (first, [])
+    assert len(bucket("GET", "?versions").texts("VersionId")) == 4
+
+
+def test_with_object_lock_a_swift_post_cannot_change_a_version_of_a_snapshot(native, bucket):
     lock = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
     assert bucket("PUT", "?object-lock", lock, content_md5=b64encode(md5(lock).digest()).decode()).status == 200
     bucket.put("k", b"body")
     bucket.snapshot()
-    assert bucket.swift("POST", "k", x_object_meta_a="b").status == 202
-    assert bucket("HEAD", "/k", at="s").headers["x-amz-meta-a"] == "b"
-    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}/other").status == 403
-    assert (bucket.contents(), bucket("GET", "/k").body) == ({"k": b"body"}, b"body")
+    bucket.put("later", b"later")
+    assert [bucket.swift("POST", key, x_object_meta_a="b").status for key in ("k", "later")] == [403, 202]
+    assert "x-amz-meta-a" not in bucket("HEAD", "/k", at="s").headers
 
 
 # The read-only bucket
