@@ -324,7 +324,7 @@ def install() -> None:
 def _install_identity() -> None:
     from tests.support import identities
 
-    identities.use_in_all_threads()
+    identities.use_in_all_threads(identities.OPEN)
 
 
 def _install_load() -> None:

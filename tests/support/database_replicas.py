@@ -30,7 +30,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.databases import NOW, row
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 
 ACCOUNT = "AUTH_v"
 LOGGER = logging.getLogger("objstore.test")
@@ -49,7 +49,7 @@ class Replicas:
         self.clock = clock or SystemClock()
         self.cluster = load_cluster(nodes.directory)
         self.ring = load(nodes.directory / f"{kind}.ring.gz")
-        self.pool = ConnectionPool(OPEN)
+        self.pool = ConnectionPool(KEYED)
         self.databases = Databases(broker.KIND if kind == "account" else container.KIND, LOGGER)
 
     def close(self):

@@ -21,7 +21,7 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.object_filters import FilteredClient
 from tests.support.s3_site import S3Site
 
@@ -87,7 +87,7 @@ class LifecycleWorld:
         """Replaces the daemons with new ones, which remember no scan."""
         nodes, clock = self.nodes, SystemClock()
         self.ring = ring = load(nodes.directory / "container.ring.gz")
-        peers = NodeClient("lifecycle", Timeouts(20, 20), ConnectionPool(OPEN))
+        peers = NodeClient("lifecycle", Timeouts(20, 20), ConnectionPool(KEYED))
         bare = nodes.proxy().app
         self.remover = LifecycleRemover(
             InternalClient(self.pipeline.app, "lifecycle"),

@@ -29,7 +29,7 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.s3_site import S3Site
 
 ACCOUNT = "AUTH_a"
@@ -53,7 +53,7 @@ class MoveWorld:
         self.environ = self.client.services()
         self.service = self.environ[MOVES]
         self.databases = Databases(KIND, logging.getLogger("test"))
-        self.peers = NodeClient("mover", Timeouts(20, 20), ConnectionPool(OPEN))
+        self.peers = NodeClient("mover", Timeouts(20, 20), ConnectionPool(KEYED))
         self.restart()
 
     def close(self):

@@ -36,7 +36,7 @@ from objstore.runtime.disk.green_fs import GreenFs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.engine import DiskEngine
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED, accepting_the_key
 
 RECENT = float(int(time.time()) - 3600)
 """One hour ago. The servers use the real clock, so this must be much more recent than the reclaim age."""
@@ -57,9 +57,9 @@ def assemble(devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rul
         cluster.policies, EngineContext(devices, cluster.secrets, clock, GreenFs(), part_power=rings.part_power)
     )
     threads = DeviceThreads(2)
-    caller = BackendCaller(ConnectionPool(OPEN), 10.0, timeout_s)
+    caller = BackendCaller(ConnectionPool(KEYED), 10.0, timeout_s)
     calls = ReplicateCalls(
-        NodeClient("object-replicator", Timeouts(10.0, timeout_s), ConnectionPool(OPEN)), rings.part_power
+        NodeClient("object-replicator", Timeouts(10.0, timeout_s), ConnectionPool(KEYED)), rings.part_power
     )
     return ObjectReplicator(
         engines=engines,
@@ -203,7 +203,9 @@ class LoneServer:
         settings, _ = ObjectServerSettings.from_pairs(pairs)
         cluster = Cluster(self.folder, self.secrets, self.policies, Limits())
         self._app = build(settings, cluster, clock=self.clock)
-        self._server = Server(self._listener, self._heard, logger=logging.getLogger("test"))
+        self._server = Server(
+            self._listener, self._heard, logger=logging.getLogger("test"), admission=accepting_the_key()
+        )
         self._task = green.spawn(self._server.serve)
         self.engine = self._engine(Fs())
         return self

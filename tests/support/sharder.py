@@ -27,7 +27,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.wire.consistency.lease import LEASE_S
 from objstore.wire.request import OF_A_DAEMON
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.storage_nodes import eventually
 
 
@@ -54,7 +54,7 @@ class ShardWorld:
         self.nodes, self.shard_size, self.reports = nodes, shard_size, {}
         self.ring = load(nodes.directory / "container.ring.gz")
         app = (proxies[0] if proxies else nodes.proxy()).app
-        self.calls = NodeClient("sharder", Timeouts(timeout_s, timeout_s), ConnectionPool(OPEN), headers=OF_A_DAEMON)
+        self.calls = NodeClient("sharder", Timeouts(timeout_s, timeout_s), ConnectionPool(KEYED), headers=OF_A_DAEMON)
         self.peers = _ForgetfulPeers(self.calls, lambda: self.ring, app.infos.services.cluster.secrets)
         vars(self.peers)["proxies"] = proxies or ()
         self.registers = InternalClient(app, "sharder under test").services()[SHARD_MAPS]

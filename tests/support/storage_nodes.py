@@ -20,17 +20,23 @@ from array import array
 from collections import deque
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from functools import partial
 from unittest.mock import patch
 
 from objstore.account.app import app_factory as account_factory
+from objstore.cluster.trust.cluster_key import KEY_FILE
+from objstore.config.cluster import TRAFFIC_KEY
 from objstore.container import account_update
 from objstore.container.app import app_factory as container_factory
+from objstore.core.traffic import TrafficMode
 from objstore.db import second_copy
 from objstore.db.pending import journal
 from objstore.http.client.peer_identity import calling_as
+from objstore.http.server.handshake import ConnectionAdmission
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.response import plain
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, call
+from objstore.node.admission import is_public
 from objstore.object.app import app_factory as object_factory
 from objstore.proxy.app import app_factory as proxy_factory
 from objstore.ring.formats.ring_file import save
@@ -39,7 +45,7 @@ from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from tests.support import idle_clock
 from tests.support.databases import merge_pending_rows
-from tests.support.identities import OPEN
+from tests.support.identities import KEY, KEYED
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device
 from tests.support.stored_formats import STORED_FORMAT
@@ -73,6 +79,11 @@ class _Service:
     server: Server | None = None
     task: object = None
 
+    def serve(self, app):
+        admission = ConnectionAdmission(KEYED.traffic, is_public=partial(is_public, b"Bearer unused"))
+        self.server = Server(self.listener, app, logger=logging.getLogger("test"), admission=admission)
+        self.task = green.spawn(self.server.serve)
+
 
 PATIENT = {"lend_timeout": "10", "post_quorum_timeout": "10", "concurrency_timeout": "10", "conn_timeout": "10"}
 """The default timeouts of the proxy. Tests with unresponsive nodes use shorter ones."""
@@ -92,7 +103,7 @@ class StorageNodes:
         silver_engine=FILES,
         **proxy_settings,
     ):
-        """Stores the options. The defaults are those of `objstore up`, including strong consistency.
+        """Stores the options. The defaults are those of `objstore up`, including strong consistency and the key.
 
         row_timeout: Seconds that a server waits for its container or account update. It is long because a late update
         would be left to an updater, and none runs here.
@@ -134,7 +145,9 @@ class StorageNodes:
             conf = conf.replace(f"name = {name}\n", f"name = {name}\nstorage_classes = {classes}\n")
         (self.directory / "swift.conf").write_text(
             f"{conf}[objstore]\nconsistency = {consistency}\nstored_format = {self.stored_format}\n"
+            f"{TRAFFIC_KEY} = {TrafficMode.AUTHENTICATED}\n"
         )
+        (self.directory / KEY_FILE).write_text(KEY.hex())
         self._stack.enter_context(patch.object(account_update, "WAIT_MAX_S", float(self.row_timeout)))
         for node in range(self.node_count):
             (self.device_root(node) / f"sd{node}").mkdir(parents=True)
@@ -183,6 +196,7 @@ class StorageNodes:
             service = self._services[node, kind]
             if service.server is None:
                 conf = {"devices": str(self.device_root(node)), "mount_check": "no"}
+                conf["recon_cache_path"] = str(self.directory / f"cache{node}")
                 if kind == "object":
                     conf["fallocate_reserve"] = "0"
                     conf["replication_lock_timeout"] = "0.2"
@@ -191,9 +205,7 @@ class StorageNodes:
                 if kind != "account":
                     conf["container_update_timeout" if kind == "object" else "node_timeout"] = self.row_timeout
                 app = self._stack.enter_context(closing(factory({"swift_dir": str(self.directory)}, **conf)))
-                recorded = self._recorded(kind, node, app)
-                service.server = Server(service.listener, recorded, logger=logging.getLogger("test"))
-                service.task = green.spawn(service.server.serve)
+                service.serve(self._recorded(kind, node, app))
         green.sleep(0)  # Let the servers start. One that is stopped earlier would close its listener.
 
     def merge_pending_rows(self):
@@ -204,9 +216,7 @@ class StorageNodes:
     def replace(self, node, kind, app):
         """Replaces a server with another application."""
         self.stop(node, (kind,))
-        service = self._services[node, kind]
-        service.server = Server(service.listener, app, logger=logging.getLogger("test"))
-        service.task = green.spawn(service.server.serve)
+        self._services[node, kind].serve(app)
         green.sleep(0)
 
     def server(self, node, kind):
@@ -257,7 +267,7 @@ class StorageNodes:
 
     def proxy(self, **settings):
         """Returns a new proxy. Proxies that were created long before it lose their idle connections."""
-        with calling_as(OPEN):  # A test may ask for it in any green thread.
+        with calling_as(KEYED):  # A test may ask for it in any green thread.
             app = proxy_factory({"swift_dir": str(self.directory)}, **self.proxy_settings | settings)
         self._proxy_pools.append(app._services.caller.pool)
         if len(self._proxy_pools) > _CONNECTED_PROXIES:

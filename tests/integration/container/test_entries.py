@@ -17,7 +17,7 @@ from objstore.wire.shard_routes import ShardRoutes
 from tests.support.database_replicas import Replicas
 from tests.support.databases import NOW, row
 from tests.support.entry_rows import expected_page, live_rows, marker, removal, shown_rows, version
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.sharder import ShardWorld
 from tests.support.sharding import Sharding
 from tests.support.storage_nodes import StorageNodes, eventually
@@ -96,7 +96,7 @@ def test_clients_see_the_current_rows_and_daemons_all_of_them(bucket):
     bucket.check_listings()
     bucket.await_counts()
     partition, members = bucket.world.peers.place(ROOT)
-    with closing(DirectClient(OPEN, conn_timeout_s=9, node_timeout_s=9, monotonic=green.monotonic)) as client:
+    with closing(DirectClient(KEYED, conn_timeout_s=9, node_timeout_s=9, monotonic=green.monotonic)) as client:
         assert list(client.page(members[0], partition, "AUTH_a", "c", "").names) == sorted(r.name for r in HISTORIES)
 
 

@@ -36,7 +36,7 @@ from objstore.wire.consistency.times import DIGEST, TIMES
 from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.damaged_nodes import damage_database
 from tests.support.database_replicas import Replicas, run_pass
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.live_databases import when_unlocked
 from tests.support.sharding import Sharding
 from tests.support.storage_nodes import StorageNodes, eventually
@@ -51,7 +51,7 @@ class Site:
 
     def __init__(self, nodes, databases):
         self.nodes, self.databases, self.proxy = nodes, databases, nodes.proxy()
-        self.calls = NodeClient("test", Timeouts(5, 20), ConnectionPool(OPEN))
+        self.calls = NodeClient("test", Timeouts(5, 20), ConnectionPool(KEYED))
         self.upkeep = ShardUpkeep(self.calls, lambda: databases.ring, databases.cluster.secrets, databases.clock)
         self.peers, self.generation = self.upkeep.peers, ""
         assert self.proxy.put(f"/v1/{ROOT}", {"X-Container-Meta-Color": "red"}).status == 201

@@ -15,7 +15,7 @@ from objstore.replication.backfill import Backfill
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.storage_nodes import FILES, Away, StorageNodes, forget_settings
 from tests.support.sync_states import make_stale
 
@@ -57,8 +57,8 @@ def lose(nodes, number, kind):
 def catch_up(nodes, number, kind):
     """Runs a backfill as the node's replicator does. Returns the number of partitions that are still stale."""
     clock, timeouts = SystemClock(), Timeouts(5.0, 20.0)
-    calls = ReplicateCalls(NodeClient("test", timeouts, ConnectionPool(OPEN)))
-    peers = DatabasePeers(ConnectionPool(OPEN), conn_timeout_s=5.0, node_timeout_s=20.0)
+    calls = ReplicateCalls(NodeClient("test", timeouts, ConnectionPool(KEYED)))
+    peers = DatabasePeers(ConnectionPool(KEYED), conn_timeout_s=5.0, node_timeout_s=20.0)
     ask = peers.catch_up if kind == "container" else lambda node, *question: calls.catch_up(node, 0, *question)
     votes = SyncStateStore(nodes.device_root(number), nodes.directory, f"{kind}s", clock)
     replicator = Backfill(votes, Fs(), clock, ask)

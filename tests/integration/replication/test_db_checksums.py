@@ -17,7 +17,7 @@ from objstore.inventory.formats import PeerConfirmation
 from objstore.runtime.disk.devices import Devices
 from tests.support.database_replicas import LOGGER, Replicas
 from tests.support.databases import row, time_of
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.storage_nodes import StorageNodes
 
 ROWS = [row(f"o{number}") for number in range(5)]
@@ -47,7 +47,7 @@ def make(replicas, *rows_of_replicas):
     return brokers
 
 
-def audited(replicas, position=0, stored_format=6, identity=OPEN):
+def audited(replicas, position=0, stored_format=6, identity=KEYED):
     replicas.databases.stored_format = stored_format
     devices = Devices(replicas.nodes.device_root(replicas.order()[0][position].id), False)
     upkeep = FormatUpkeep(PeerConfirmation.of(replicas.cluster, replicas.kind, identity))
@@ -77,7 +77,7 @@ def test_a_refusal_of_the_comparison_is_logged_and_counted(replicas, status, cap
     make(replicas)
     for node in range(3):
         replicas.nodes.replace(node, "container", lambda environ, start: plain(status)(environ, start))
-    identity = replace(OPEN, refusals=PeerRefusals())
+    identity = replace(KEYED, refusals=PeerRefusals())
     assert audited(replicas, identity=identity)["without_checksums"] == 1
     assert identity.refusals.count == 3 and f"with {status}" in caplog.text
 

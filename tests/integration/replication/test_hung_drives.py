@@ -31,7 +31,7 @@ from objstore.wire.replication.replicate_database import FilePiece
 from tests.integration.replication import test_db_at_rest as at_rest
 from tests.integration.replication.databases import test_sender as db_sender
 from tests.support.backends import container_server
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.object_server import ObjectNode
 from tests.support.replication import Copies, make_replicator, run_pass
 from tests.support.storage_nodes import FILES, StorageNodes
@@ -131,7 +131,7 @@ def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
         copies.put(source, name)
         hang.at(FilePartition, "open_replica", nodes.device_root(source) / f"sd{source}")
         replica = copies.ring.primaries(copies.partition(name))[0]
-        client = NodeClient("tester", Timeouts(60, 60), ConnectionPool(OPEN))
+        client = NodeClient("tester", Timeouts(60, 60), ConnectionPool(KEYED))
         response = client.request(replica, SPREAD, f"/{copies.partition(name)}{name}", [(TO, str(target))])
         client.close()
         hang.heal()

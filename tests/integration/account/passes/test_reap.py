@@ -20,7 +20,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.database_replicas import Replicas
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.late_daemons import LateClock
 from tests.support.storage_nodes import FILES, StorageNodes
 
@@ -54,7 +54,7 @@ class World:
         clock = LateClock(ahead_s)
         node = self.accounts.order()[0][position].id
         directory = self.nodes.directory
-        self.clients.append(DirectClient(OPEN, conn_timeout_s=2, node_timeout_s=timeout_s, monotonic=clock.monotonic))
+        self.clients.append(DirectClient(KEYED, conn_timeout_s=2, node_timeout_s=timeout_s, monotonic=clock.monotonic))
         return AccountReaper(
             Devices(self.nodes.device_root(node), False),
             lambda name: load(directory / f"{name}.ring.gz"),

@@ -14,7 +14,7 @@ from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.ports import PortBlock
 from tests.support.storage_nodes import FILES, StorageNodes, eventually
 
@@ -90,7 +90,7 @@ def test_a_replica_whose_listing_lacks_rows(nodes, proxy):
     node = ring.primaries(partition)[2]
     later = SystemClock().now().internal
     path = f"/{partition}/AUTH_a/c%20d/one"
-    assert tool_client(OPEN, "test", 60).request(node, "DELETE", path, [("X-Timestamp", later)]).is_success
+    assert tool_client(KEYED, "test", 60).request(node, "DELETE", path, [("X-Timestamp", later)]).is_success
     code, found = audit(nodes, "AUTH_a/c%20d")
     (problem,) = found["problems"]
     assert (code, problem["path"], problem["text"]) == (
@@ -121,7 +121,7 @@ def test_a_server_that_is_away_is_said_and_nothing_more_of_it(nodes, proxy):
 @pytest.mark.long
 @pytest.mark.parametrize("page_rows", [1, 2, 3, 4])
 def test_listings_are_read_to_their_end_whatever_a_page_holds(nodes, proxy, page_rows):
-    survey = ReplicaProbe(load_cluster(nodes.directory), tool_client(OPEN, "test", 60), page_rows)
+    survey = ReplicaProbe(load_cluster(nodes.directory), tool_client(KEYED, "test", 60), page_rows)
     rows = list(survey.rows(("AUTH_a", "c d")))
     assert [name for name, _, _ in rows] == ["one", "two/three", "\u00fc 4"]
     assert all(len(mine) == len(answering) == 3 for _, mine, answering in rows)

@@ -25,7 +25,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.wire.container_update import ContainerUpdate
 from tests.support.clock import SimClock
 from tests.support.encryption import encrypting
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.pipeline import RecordingApp
 from tests.support.storage_nodes import ProxyClient, StorageNodes
 from tests.support.wire import headers_sent
@@ -45,7 +45,7 @@ class Misplacement:
         self.clock = SystemClock()
         self.secrets = load_cluster(nodes.directory).secrets
         self.ring = load(nodes.directory / "container.ring.gz")
-        self.rows = QueueRows(direct_client(OPEN), lambda: self.ring, self.secrets)
+        self.rows = QueueRows(direct_client(KEYED), lambda: self.ring, self.secrets)
         self.at = self.clock.now()
         assert self.proxy.put("/v1/AUTH_a/c").status == 201
 
@@ -71,7 +71,7 @@ class Misplacement:
         found, problems = ContainerReconcilerSettings.from_pairs(settings)
         assert not problems
         clock = clock or self.clock
-        policies = ContainerPolicies(direct_client(OPEN), lambda: self.ring, self.secrets, clock)
+        policies = ContainerPolicies(direct_client(KEYED), lambda: self.ring, self.secrets, clock)
         client = InternalClient(app or self.proxy.app, "reconciler under test")
         return ContainerReconciler(found, client, self.rows, policies.of, rank, clock)
 
@@ -97,7 +97,7 @@ class Misplacement:
         def lacks_it(reply):
             return not isinstance(reply, Reply) or reply.body in (b"", b"[]")
 
-        while any(map(lacks_it, direct_client(OPEN).request_all(ring.primaries(partition), "GET", path))):
+        while any(map(lacks_it, direct_client(KEYED).request_all(ring.primaries(partition), "GET", path))):
             assert time.monotonic() < deadline, "not in time"
             green.sleep(0.01)
 
@@ -238,7 +238,7 @@ class TestWhatCannotBeDecided:
     def test_the_policy_is_known_while_a_majority_of_the_containers_replicas_is_there(self, misplaced, away, policy):
         for node in primaries(misplaced)[:away]:
             misplaced.nodes.unplug(node)
-        policies = ContainerPolicies(direct_client(OPEN), lambda: misplaced.ring, misplaced.secrets, misplaced.clock)
+        policies = ContainerPolicies(direct_client(KEYED), lambda: misplaced.ring, misplaced.secrets, misplaced.clock)
         assert policies.of("AUTH_a", "c") == policy
 
     @pytest.mark.long

@@ -26,7 +26,7 @@ from tests.integration.cli.tools.test_account_audit import audit
 from tests.integration.container.passes.test_reconcile import WRONG, Misplacement
 from tests.integration.object.passes.test_expire import Expiry
 from tests.support.database_replicas import Replicas, run_pass
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.moves import MoveWorld
 from tests.support.sharder import ShardWorld
 from tests.support.sharding import Sharding
@@ -143,7 +143,7 @@ def test_a_misplaced_row_in_a_shard_is_reconciled_under_the_name_of_the_root(nod
     split(ROOT, ["m"])
     world.proxy = nodes.proxy()
     assert world.proxy.put(f"{PATH}/o", WRONG, body=b"stray").status == 201
-    roots = ContainerPolicies(direct_client(OPEN), lambda: world.ring, world.secrets, world.clock)
+    roots = ContainerPolicies(direct_client(KEYED), lambda: world.ring, world.secrets, world.clock)
     for node in [*range(nodes.node_count)] * 2:
         run_pass(databases.replicator(node, roots=roots))
     assert world.run() == {"moved": 1}

@@ -10,7 +10,7 @@ import pytest
 
 from objstore.cluster.trust.traffic_tls import tls_context
 from objstore.core.http.headers import environ_key
-from objstore.core.traffic import TrafficMode, TrafficPolicy
+from objstore.core.traffic import TrafficMode
 from objstore.http.client.api import ConnectionPool, PeerError, PeerTimedOut, request
 from objstore.http.client.errors import AuthenticationFailed
 from objstore.http.client.peer_identity import ClusterIdentity
@@ -22,27 +22,14 @@ from objstore.node.admission import is_public
 from objstore.runtime import green
 from objstore.wire.handshake import CHALLENGE, HELLO, NONCE_BYTES, Hello, accept_challenge, accept_hello
 from tests.support.http import PATIENCE_S, RawClient, running_server
-from tests.support.identities import OPEN
+from tests.support.identities import KEY, OPEN, FixedTraffic
 
-KEY, OTHER_KEY = b"k" * 32, b"o" * 32
+OTHER_KEY = b"o" * 32
 TOKEN = "Bearer token"
 PRIVATE = b"GET /d1/1/a/c/o HTTP/1.1\r\nHost: h\r\n\r\n"
 END = b"\r\n\r\n"
 AUTHENTICATED, ENCRYPTED = TrafficMode.AUTHENTICATED, TrafficMode.ENCRYPTED
 both_modes = pytest.mark.parametrize("mode", [AUTHENTICATED, ENCRYPTED])
-
-
-class FixedTraffic:
-    """A TrafficSource whose policy the test sets."""
-
-    def __init__(self, mode, key=KEY):
-        self.policy = TrafficPolicy(mode, (key,))
-
-    def current(self):
-        return self.policy
-
-    recent = current
-    tls_context = staticmethod(tls_context)
 
 
 class RecordingApp:

@@ -29,7 +29,7 @@ from objstore.wire.container_update import update_request
 from objstore.wire.expiry_queue import ExpiryQueue
 from tests.support.clock import SimClock
 from tests.support.damaged_nodes import damage_database
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.pipeline import RecordingApp
 from tests.support.storage_nodes import StorageNodes
 from tests.support.wire import headers_sent
@@ -61,13 +61,13 @@ class Expiry:
         found, problems = ObjectExpirerSettings.from_pairs({"tasks_per_second": "0"} | settings)
         assert not problems
         client = InternalClient(app or self.proxy.app, "expirer under test")
-        rows = queue or QueueRows(direct_client(OPEN), lambda: self.container_ring, self.secrets)
+        rows = queue or QueueRows(direct_client(KEYED), lambda: self.container_ring, self.secrets)
         rings = {0: load(self.nodes.directory / "object.ring.gz"), 2: load(self.nodes.directory / "object-2.ring.gz")}
-        shards = ShardLookup(direct_client(OPEN), lambda: self.container_ring, self.secrets)
+        shards = ShardLookup(direct_client(KEYED), lambda: self.container_ring, self.secrets)
         together = BatchExpirer(
-            BatchClient(direct_client(OPEN)), rings.get, self.secrets, rows, 604_800.0, records, shards
+            BatchClient(direct_client(KEYED)), rings.get, self.secrets, rows, 604_800.0, records, shards
         )
-        refuted = QueueWitnesses(direct_client(OPEN), lambda: self.container_ring, self.secrets).refuted
+        refuted = QueueWitnesses(direct_client(KEYED), lambda: self.container_ring, self.secrets).refuted
         return ObjectExpirer(found, client, rows, rank, clock or self.clock, together, lead_s, refuted=refuted)
 
     def run(self, expirer=None, **settings):
@@ -86,7 +86,7 @@ class Expiry:
         path = f"/{partition}/.expiring_objects?format=json"
 
         def is_listed():
-            replies = direct_client(OPEN).request_all(ring.primaries(partition), "GET", path)
+            replies = direct_client(KEYED).request_all(ring.primaries(partition), "GET", path)
             return all(_entry_count(reply) >= count for reply in replies)
 
         self.until(is_listed)
@@ -150,7 +150,7 @@ def test_an_entry_whose_name_is_damaged_in_one_replica_deletes_nothing(expiry):
     assert [expiry.proxy.put(f"/v1/AUTH_a/c/{name}").status for name in ("o1", "o3", "o4")] == [201] * 3
     now, rows = (
         Timestamp.from_seconds(time.time()),
-        QueueRows(direct_client(OPEN), lambda: expiry.container_ring, expiry.secrets),
+        QueueRows(direct_client(KEYED), lambda: expiry.container_ring, expiry.secrets),
     )
     entries = [expiry.queue.deletion(now, ("AUTH_a", "c", name), now, 0) for name in ("o1", "o4")]
     assert rows.add_many(entries)
@@ -439,14 +439,14 @@ class TestManyOfOneContainer:
     @pytest.mark.long
     def test_rows_that_were_not_told_are_told_by_the_next_pass(self, many):
         """The daemon ended between the objects and their rows."""
-        rows = QueueRows(direct_client(OPEN), lambda: many.container_ring, many.secrets)
+        rows = QueueRows(direct_client(KEYED), lambda: many.container_ring, many.secrets)
         assert many.run(queue=LostRemovals(".expiring_objects", rows)) == {"failures": self.COUNT}
         assert many.data_files() == [] and len(self.listed(many)) == len(self.entries(many)) == self.COUNT
         assert many.run() == {"success": self.COUNT}
         assert self.listed(many) == [] == self.entries(many)
 
     def test_rows_that_were_not_told_are_told_by_way_of_the_proxy_as_well(self, many):
-        rows = QueueRows(direct_client(OPEN), lambda: many.container_ring, many.secrets)
+        rows = QueueRows(direct_client(KEYED), lambda: many.container_ring, many.secrets)
         many.run(queue=LostRemovals(".expiring_objects", rows))
         many.nodes.unplug(many.primary_of(self.paths[0]))
         assert many.run() == {"success": self.COUNT}
@@ -593,7 +593,7 @@ class TestContainerDeleter:
         partition = ring.partition(expiry.secrets.digest(rows[0].account, rows[0].container))
         path = f"/{partition}/{rows[0].account}/{rows[0].container}"
         headers, body = update_request(rows)
-        direct_client(OPEN).request_all(ring.primaries(partition), "UPDATE", path, list(headers.items()), body)
+        direct_client(KEYED).request_all(ring.primaries(partition), "UPDATE", path, list(headers.items()), body)
         expiry.wait_for_queue(3)
         paths = []
 
@@ -642,7 +642,7 @@ class TestContainerDeleter:
 
 def test_the_deletes_of_a_packed_policy_are_records_of_write_batches(tmp_path, monkeypatch):
     with StorageNodes(tmp_path, nodes=3, engine="egg:objstore#packed") as nodes:
-        expiry, calls, statuses, send = Expiry(nodes), direct_client(OPEN), [], RecordDeletes.send
+        expiry, calls, statuses, send = Expiry(nodes), direct_client(KEYED), [], RecordDeletes.send
         monkeypatch.setattr(RecordDeletes, "send", lambda *call: statuses.extend(found := send(*call)) or found)
         paths = expiry.paths_of_one_queue(5)
         for path in paths:

@@ -25,7 +25,7 @@ from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.runtime import green
 from tests.support.clock import SimClock
 from tests.support.encryption import encrypting
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.s3_uploads import ACCOUNT, Upload
 from tests.support.storage_classes import CLASS, COLD, ClassWorld
 from tests.support.storage_nodes import eventually
@@ -175,10 +175,10 @@ def run_expirer(world):
     services, clock = world.proxy.app.infos.services, SimClock(time.time() + 60)
     secrets, rings = services.cluster.secrets, {index: each.current for index, each in services.rings.objects.items()}
     rows, settings = (
-        QueueRows(direct_client(OPEN), lambda: world.ring, secrets),
+        QueueRows(direct_client(KEYED), lambda: world.ring, secrets),
         ObjectExpirerSettings.from_pairs({})[0],
     )
-    batches = BatchExpirer(BatchClient(direct_client(OPEN)), rings.get, secrets, rows, 604_800.0)
+    batches = BatchExpirer(BatchClient(direct_client(KEYED)), rings.get, secrets, rows, 604_800.0)
     expirer = ObjectExpirer(settings, InternalClient(world.proxy.app, "test"), rows, lambda _: 0, clock, batches)
     for job in expirer.jobs(EVERYTHING):
         expirer.run(job)

@@ -17,7 +17,7 @@ from tests.integration.account.passes import test_reap
 from tests.integration.object.passes.test_watchers import Says
 from tests.integration.proxy.erasure.conftest import LARGE, SMALL, body_of, running
 from tests.support.auditing import UNPACED, audit
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.lifecycle import LifecycleWorld
 from tests.support.moves import MoveWorld
 from tests.support.storage_nodes import PART_POWER
@@ -61,14 +61,14 @@ def stored_names(nodes):
 
 
 def remove_dark_data(nodes, action="delete"):
-    with closing(direct_client(OPEN, "object-auditor")) as calls:
+    with closing(direct_client(KEYED, "object-auditor")) as calls:
         audit_all(nodes, lambda context: DarkData({"grace_age": "0", "action": action}, context, calls=calls))
 
 
 def remove_row(nodes, proxy, container, name):
     place = proxy.app._services.container_place(*container.split("/")[2:])
     headers = [("X-Timestamp", SystemClock().now().internal)]
-    with closing(direct_client(OPEN, "test")) as calls:
+    with closing(direct_client(KEYED, "test")) as calls:
         replies = calls.request_all(place.primaries, "DELETE", f"{place.path}/{name}", headers)
     assert {reply.status for reply in replies} == {204}
 

@@ -26,11 +26,11 @@ from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.write_batches import DECLINED, METHOD, PROTOCOL
 from objstore.wire.write_records import object_fields
-from tests.integration.http.server.test_handshake import FixedTraffic, both_modes
+from tests.integration.http.server.test_handshake import both_modes
 from tests.integration.proxy.write import test_batched_write as batched
 from tests.integration.proxy.write.test_batched_write import PATH, connected_proxy, http_writes
 from tests.support.http import running_server
-from tests.support.identities import OPEN
+from tests.support.identities import OPEN, FixedTraffic
 from tests.support.replication import Copies
 from tests.support.storage_nodes import eventually
 from tests.support.wsgi import call

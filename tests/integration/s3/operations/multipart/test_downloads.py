@@ -20,7 +20,7 @@ from objstore.runtime import green
 from objstore.wire import part_holds
 from objstore.wire.expiry_queue import ExpiryQueue
 from tests.support.clock import SimClock
-from tests.support.identities import OPEN
+from tests.support.identities import KEYED
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import StorageNodes
@@ -49,7 +49,7 @@ class Store:
         self.version = upload.complete().headers.get("x-amz-version-id")
         self.clock, self.are_holds_listed = SimClock(time.time()), True
         secrets, ring = load_cluster(nodes.directory).secrets, load(nodes.directory / "container.ring.gz")
-        self.queue, self.rows = ExpiryQueue(secrets), QueueRows(direct_client(OPEN), lambda: ring, secrets)
+        self.queue, self.rows = ExpiryQueue(secrets), QueueRows(direct_client(KEYED), lambda: ring, secrets)
         self._proxy = nodes.proxy()
         settings, _ = ObjectExpirerSettings.from_pairs({"tasks_per_second": "0"})
         client = InternalClient(self._app, "test")
