@@ -46,6 +46,7 @@ from objstore.ring.identity import drive_label
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
+from objstore.wire.probe import Staleness
 
 DIRECTORY = "votes"
 _NEW = "new"
@@ -172,6 +173,33 @@ class SyncStateStore:
         if known is None or known[0] != (found.st_ino, found.st_mtime_ns):
             return self._read(drive)
         return known[1]
+
+    def staleness(self, drive: str) -> Staleness | None:
+        """Returns why the drive is stale for some partitions, unless they are only moving to it. Raises OSError."""
+        if (state := self.ballot(drive)) is None:
+            return None
+        if state is not NONE:
+            return Staleness.REPLACED if state.is_successor else Staleness.HELD if state.held else None
+        if self.is_replacement(drive):
+            return Staleness.REPLACED
+        return None if self._history(drive) is NONE else Staleness.HELD
+
+    def is_old_copy(self, drive: str) -> bool:
+        """Returns whether the node has used a later state of the drive for longer than tombstones are kept.
+
+        The drive may then have objects of whose deletion no record remains. Raises OSError.
+        """
+        parsed, recorded = self._parsed(drive), self._recorded(drive)
+        if parsed is None or not recorded or parsed[0].mark in recorded:
+            return False
+        return os.stat(self._record_path(drive)).st_mtime - parsed[0].written_s > self._remembered_s
+
+    def outdate_copies(self, fs: Fs, drive: str) -> None:
+        """Makes every earlier copy of the drive stale, as a record names only the last two files. Raises OSError."""
+        for _ in range(2):
+            version, state = self.version(drive), self.ballot(drive)
+            if state is not None and state is not NONE:
+                self.write(fs, drive, state, version)
 
     def unheld(self, drive: str, partitions: Collection[int], power: int) -> list[int]:
         """Returns those of some partitions that are neither in sync nor held. Blocks. Raises OSError."""

@@ -143,7 +143,8 @@ class DatabaseServer:
         own_handlers: See BackendApp.
         is_lost: Returns whether a stale replica's partition has lost more drives than it tolerates.
         """
-        own_handlers = {**own_handlers, PROBE: DriveProbeHandler(self.devices, self.settings.fallocate_reserve)}
+        probe = DriveProbeHandler(self.devices, self.settings.fallocate_reserve, [self.votes.staleness])
+        own_handlers = {**own_handlers, PROBE: probe}
         app = BackendApp(
             self.databases.kind.server,
             {method: self._wrapped(method, handler, is_lost) for method, handler in handlers.items()},

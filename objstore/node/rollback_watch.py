@@ -1,4 +1,4 @@
-"""When a node of several machines compares its counters with its witnesses (cluster/agent/rollback.py)."""
+"""When a node acts to recognize a rollback of its machine (cluster/agent/rollback.py) or of one of its drives."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import partial
 
 from objstore.cluster.agent.client import is_multi_node
-from objstore.cluster.agent.rollback import NodeCounter
+from objstore.cluster.agent.rollback import NodeCounter, states_of_drives
 from objstore.cluster.agent.rpc import AgentRpc
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
@@ -16,8 +16,10 @@ from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.config.errors import ConfigError
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.runtime import green
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import wake_stamps
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import expendable
@@ -26,6 +28,8 @@ _BUSY_EVERY_S = 1.0
 """A rollback by less than about twice this time can go unnoticed."""
 _IDLE_EVERY_S = 10.0
 """An idle node only repeats its counters, so that its disk can sleep."""
+_STOP_S = 3.0
+"""A drive that is asleep or hung delays the stop no longer."""
 _ERRORS = (ConfigError, DomainError, OSError)
 _log = logging.getLogger("objstore.agent")
 
@@ -38,6 +42,18 @@ def check_before_start(directory: ClusterDirectory) -> list[str]:
     if not is_multi_node(directory) or not expendable.result_of(partial(_was_rolled_back, directory)):
         return []
     return ["this machine was rolled back to an earlier state; its drives are stale until the others have filled them"]
+
+
+def note_stop(directory: ClusterDirectory) -> None:
+    """Makes a drive stale if it comes back from a snapshot that predates this stop. The servers have ended."""
+
+    def outdate_copies(states: SyncStateStore, drive: str) -> None:
+        with suppress(OSError):  # A drive that takes no write has hardly changed since its last pass.
+            states.outdate_copies(Fs(), drive)
+
+    with suppress(*_ERRORS):
+        calls = {each: partial(outdate_copies, *each) for each in states_of_drives(directory)}
+        call_with_timeout(calls, _STOP_S)
 
 
 def _was_rolled_back(directory: ClusterDirectory) -> bool:

@@ -14,10 +14,9 @@ from pathlib import Path
 from objstore.cluster.activity.node_records import NodeRecords
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import drive_paths
-from objstore.cluster.local.servers import RECON_KEY, ServerFile
+from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
-from objstore.config.inifile import DEFAULT
 from objstore.config.priority import PrioritySettings
 from objstore.config.server import CLIENT_FACING_ROLES
 from objstore.consistency import leases
@@ -148,12 +147,12 @@ def serve(
             _log.warning("%s", problem)
     green.patch_sockets()
     if server.role != "console":
-        time_keeper.start(server.swift_dir, _recon_cache(server))
-    DRIVES.configure(server.settings.drive_timeout, _recon_cache(server))
+        time_keeper.start(server.swift_dir, server.recon_cache)
+    DRIVES.configure(server.settings.drive_timeout, server.recon_cache)
     counts, stop = request_counts.begin(server.role, server.node), green.Future()
     feed = request_feed.begin() if server.role == "proxy-server" else None
     try:
-        with server_identity(server, _recon_cache(server)) as with_gate, shutdown.collecting() as shutdown_hooks:
+        with server_identity(server, server.recon_cache) as with_gate, shutdown.collecting() as shutdown_hooks:
             if feed is not None and directory is not None:
                 count_usage(directory, feed)
             with write_notes.using(shared_notes):
@@ -161,7 +160,7 @@ def serve(
             app = with_metrics(with_gate(app), server, counts)
             cluster = load_cluster(server.swift_dir)
             waker = DriveWaker.of(cluster, server.role) if server.role == "proxy-server" else None
-        records = NodeRecords.beside(server.swift_dir, cluster.recording, str(_recon_cache(server)))
+        records = NodeRecords.beside(server.swift_dir, cluster.recording, str(server.recon_cache))
         activity = None if feed is None else ProxyActivity(feed, records, app)
         if server.role == "proxy-server" and directory is not None:
             app = SiteGuard(with_limits(app, directory), directory, server.ini).__call__
@@ -231,14 +230,10 @@ def with_metrics(app: WSGIApp, server: ServerFile, counts: RequestCounts) -> WSG
     node = NodeMetrics(
         server.swift_dir,
         Path(settings.cert_file) if settings.cert_file else None,
-        StorageMetricSources(server.role.removesuffix("-server"), _recon_cache(server), disks),
+        StorageMetricSources(server.role.removesuffix("-server"), server.recon_cache, disks),
     )
     with_page, statsd = Metrics(app, ScrapeRenderer(counts, node)), sender_of(settings)
     return with_page if statsd is None else RequestMetrics(with_page, statsd, server.role)
-
-
-def _recon_cache(server: ServerFile) -> Path:
-    return Path(server.ini.pairs(DEFAULT).get(RECON_KEY) or server.settings.recon_cache_path)
 
 
 def _update_gauges(http: Server, counts: RequestCounts) -> None:

@@ -131,6 +131,7 @@ def build(
     late, aborted = LateWrites(context), AbortedWrites(context)
     commits = VersionCommits(context)
     slots = ReplicationSlots(devices, GreenFs())
+    staleness = [states.staleness for states in context.votes.values()]
     held = HeldRows(context.updates, context.logger)
     records = StageRecords(context, RecordCommits(context, held, late).commit)
     app = BackendApp(
@@ -153,7 +154,7 @@ def build(
             BATCH: BatchHandler(lambda request: app.respond(request)),
             **linking_ahead(context, {COMMIT: commits}),
             **dict.fromkeys((ABORT, DISCARD), commits),
-            PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
+            PROBE: DriveProbeHandler(devices, settings.fallocate_reserve, staleness),
             TIMES: TimesHandler(context),
             CHECK: object_check_handler(replication, devices),
             WRITES: write_channel_handler(records.commit, context.logger),

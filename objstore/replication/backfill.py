@@ -44,9 +44,9 @@ from objstore.wire.consistency import backfill
 RING_KNOWN_S = CHECK_INTERVAL_S + 5.0
 """The delay between the arrival of a ring and backfill. Until then, a proxy with the previous ring may acknowledge
 writes without this drive."""
-_WRITTEN_EVERY_S = 3600.0
-"""The interval at which the sync state is rewritten. The file also shows when the drive was last present, and which
-copy of the file is outdated."""
+_WRITTEN_EVERY_S = 20.0
+"""A pass rewrites a sync state of this age. The file also shows when the drive was last present, and a drive that is
+rolled back by two such writes is recognized."""
 _log = logging.getLogger("objstore.replication")
 
 Ask = Callable[[ReplicaLocation, int, Sequence[tuple[str, str]], bytes], Reply | NodeFailure]

@@ -10,6 +10,7 @@ The first two responses also have these headers. The first shows that a server c
 
     X-Objstore-Space: <bytes> <id>      the free space above the reserve, and the ID of the drive's file system
     X-Objstore-Disks: <host> <disk> …   the fields of DriveDisks, percent-encoded; absent if the host has no ID
+    X-Objstore-Stale: replaced | held   see Staleness; absent if the drive is in sync
 
 proxy/readiness/ and proxy/consistency/row_quorum.py send the request, and http/wsgi/drive_probe.py handles it.
 """
@@ -17,6 +18,7 @@ proxy/readiness/ and proxy/consistency/row_quorum.py send the request, and http/
 from __future__ import annotations
 
 from collections.abc import Mapping
+from enum import StrEnum
 from typing import NamedTuple
 from urllib.parse import quote, unquote
 
@@ -26,6 +28,16 @@ METHOD = "PROBE"
 READABLE = "x-objstore-readable"
 _SPACE = "x-objstore-space"
 _DISKS = "x-objstore-disks"
+STALE = "x-objstore-stale"
+
+
+class Staleness(StrEnum):
+    """Why a drive does not count towards all majorities until it has been backfilled (consistency/sync_state.py)."""
+
+    REPLACED = "replaced"
+    """It lacks the data of the drive that it has replaced."""
+    HELD = "held"
+    """It has its data, but may have lost recent writes."""
 
 
 class DriveSpace(NamedTuple):

@@ -58,7 +58,7 @@ from objstore.node import (
 from objstore.node.checks import check_cluster_directory
 from objstore.node.drive_checks import unusable_drives
 from objstore.node.key_follower import fetch_key_before_start, with_key_follower
-from objstore.node.rollback_watch import check_before_start
+from objstore.node.rollback_watch import check_before_start, note_stop
 from objstore.node.secret_files import repair_modes
 from objstore.node.serve import programs
 from objstore.node.site import with_site_follower
@@ -373,6 +373,7 @@ def supervise(
     try:
         code = supervisor.run()
         drive_keeper.keep_now(directory)
+        note_stop(directory)
         return code
     except CannotStart as error:
         return outcome.failed(error.lines)

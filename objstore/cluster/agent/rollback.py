@@ -20,14 +20,14 @@ import json
 import logging
 import secrets
 import zlib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 from objstore.cluster.agent.rpc import AgentRpc, peer_of
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.local.identity import drive_paths
+from objstore.cluster.local.identity import drive_paths, sync_states
 from objstore.cluster.local.servers import recon_directories, scan_servers
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.state.membership import Membership
@@ -35,7 +35,6 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
-from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.devices import is_safe_name
 from objstore.runtime.disk.fs import Fs
@@ -101,7 +100,8 @@ class NodeCounter:
             if not any(results.values()):
                 return False
             _log.error("this machine was rolled back to an earlier state, so its drives count as replaced")
-            self._disown_drives()
+            for states, drive in states_of_drives(self._directory):
+                states.disown(self._fs, drive)
             self._confirmed = {}
             self._write("", {})
             return True
@@ -139,15 +139,13 @@ class NodeCounter:
         self._fs.replace_file(f"{_folder(self._directory)}/{_OWN}", b"%08x %b" % (zlib.crc32(text), text))
         return series
 
-    def _disown_drives(self) -> None:
-        directory, caches = self._directory, recon_directories(self._directory)
-        of_objects = [policy.directory("objects") for policy in load_cluster(directory.etc).policies]
-        datadirs = {"account-server": ["accounts"], "container-server": ["containers"], "object-server": of_objects}
-        for server in scan_servers(directory):
-            for datadir in datadirs.get(server.role, ()):
-                states = SyncStateStore(server.devices, caches[server.node], datadir, SystemClock())
-                for drive in drive_paths(server):
-                    states.disown(self._fs, drive.name)
+
+def states_of_drives(directory: ClusterDirectory) -> Iterator[tuple[SyncStateStore, str]]:
+    """Yields each sync state of a directory's servers with the name of its drive. Raises ConfigError."""
+    cluster, caches = load_cluster(directory.etc), recon_directories(directory)
+    for server in scan_servers(directory):
+        for states in sync_states(server, cluster, caches[server.node]) if server.node in caches else ():
+            yield from ((states, drive.name) for drive in drive_paths(server))
 
 
 def _folder(directory: ClusterDirectory) -> Path:

@@ -15,10 +15,12 @@ from objstore.cluster.state.node_ids import ADDRESSES_FILE, NodeIds
 from objstore.cluster.trust.live_traffic import LiveTraffic
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.http.client.peer_identity import ClusterIdentity, calling_as
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.drive_label import node_of_copy
 from objstore.ring.identity.places import LivePlaces
+from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.drive_guards import guarding
 from objstore.runtime.disk.fs import Fs
@@ -41,6 +43,24 @@ def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None) -> D
         stripped_file=stripped_file,
         fs=fs,
         other_node=partial(_other_node, server),
+        old_copy=partial(_old_copy, server, cluster),
+    )
+
+
+def sync_states(server: ServerFile, cluster: Cluster, cache: Path) -> list[SyncStateStore]:
+    """Returns the sync state of each data directory of a server, which has none unless it is a storage server."""
+    of_objects = [policy.directory("objects") for policy in cluster.policies]
+    datadirs = {"account-server": ["accounts"], "container-server": ["containers"], "object-server": of_objects}
+    return [SyncStateStore(server.devices, cache, each, SystemClock()) for each in datadirs.get(server.role, ())]
+
+
+def _old_copy(server: ServerFile, cluster: Cluster, drive: Path) -> str:
+    """Raises OSError."""
+    if not any(states.is_old_copy(drive.name) for states in sync_states(server, cluster, server.recon_cache)):
+        return ""
+    return (
+        f"the drive at {drive} is not used, because it is a copy from over a week ago and could bring back deleted "
+        f"objects; empty it, or if you are restoring all drives, remove {server.recon_cache}/votes-{drive.name}-*"
     )
 
 

@@ -56,6 +56,10 @@ class ServerFile:
         return Path(self.settings.devices)
 
     @property
+    def recon_cache(self) -> Path:
+        return Path(self.ini.pairs(DEFAULT).get(RECON_KEY) or self.settings.recon_cache_path)
+
+    @property
     def reserve(self) -> Reserve:
         """The fallocate_reserve of a storage server. An invalid one is reported when the file is checked."""
         try:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from objstore.core.disks import DriveDisks
@@ -17,14 +18,17 @@ from objstore.http.wsgi.response import Response, plain
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices, Reserve
 from objstore.runtime.disk.disk_names import drive_disks
-from objstore.wire.probe import READABLE, DriveSpace, disk_headers
+from objstore.wire.probe import READABLE, STALE, DriveSpace, Staleness, disk_headers
 
+StalenessOf = Callable[[str], Staleness | None]
 _DISKS_KEPT_S = 60.0
 """The disks of a file system change only when a volume is moved or extended."""
 
 
 class DriveProbeHandler:
-    def __init__(self, devices: Devices, reserve: Reserve) -> None:
+    def __init__(self, devices: Devices, reserve: Reserve, staleness: Sequence[StalenessOf]) -> None:
+        """`staleness` has a function for each data directory."""
+        self._staleness = staleness
         self._devices = devices
         self._reserve = reserve
         self._threads = DeviceThreads(1, devices.root)
@@ -38,11 +42,16 @@ class DriveProbeHandler:
             problem = self._threads.read_short(device, write_problem, path, self._reserve)
             space = self._threads.read_short(device, drive_space, path, self._reserve).headers()
             space |= disk_headers(self._threads.read_short(device, self._disks_of, path))
+            space |= self._threads.read_short(device, self._stale_header, device)
         except OSError as error:
             raise DeviceUnavailable(device, str(error)) from None
         if problem:
             return plain(HTTPStatus.INSUFFICIENT_STORAGE, problem, {READABLE: "yes", **space})
         return plain(HTTPStatus.NO_CONTENT, headers=space)
+
+    def _stale_header(self, device: str) -> dict[str, str]:
+        found = {staleness(device) for staleness in self._staleness}
+        return next(({STALE: worst} for worst in Staleness if worst in found), {})
 
     def _disks_of(self, path: str) -> DriveDisks:
         """Raises OSError if the drive cannot be read."""

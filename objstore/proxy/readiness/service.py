@@ -25,7 +25,7 @@ from objstore.runtime import green
 from objstore.runtime.concurrency.single_flight import SingleFlight
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
-from objstore.wire.probe import DriveSpace
+from objstore.wire.probe import DriveSpace, Staleness
 from objstore.wire.request import of_policy
 
 CACHE_S = 1.0
@@ -133,7 +133,7 @@ class ClusterReadiness:
         is_write = question is not ReadinessQuestion.READ
         usable = frozenset(found.writable if is_write else found.readable)
         if question is ReadinessQuestion.WRITE_WITHOUT_THIS_NODE:
-            usable -= _local_ids(found)
+            usable -= _local_ids(found) | found.stale(*Staleness)
         known = self._scans.get((name, question))
         if known is None or known[0] is not found.ring or known[1] != usable:
             known = self._scans[name, question] = found.ring, usable, self._scan(name, found, usable, question)

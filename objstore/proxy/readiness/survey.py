@@ -55,6 +55,9 @@ class RingSurvey:
     def probe_count(self) -> int:
         return self.ring.device_count - len(self.skipped)
 
+    def stale(self, *kinds: probe.Staleness) -> set[int]:
+        return {drive for drive, headers in self.responses.items() if headers.get(probe.STALE) in kinds}
+
     def follow(self, previous: RingSurvey | None) -> None:
         """Limits the survey to the drives that have waited longest. Up to half of them are drives that have failed."""
         if self.ring.device_count <= DRIVES_MAX:

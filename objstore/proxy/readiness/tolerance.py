@@ -16,7 +16,7 @@ from objstore.core.disks import DriveDisks
 from objstore.core.policy import Policies, Policy
 from objstore.proxy.readiness.survey import RingSurvey
 from objstore.ring.model import Ring
-from objstore.wire.probe import disks_of
+from objstore.wire.probe import Staleness, disks_of
 
 
 class SurveyedTolerance:
@@ -38,7 +38,8 @@ class SurveyedTolerance:
     def _of(self, name: str, found: RingSurvey, policy: Policy | None) -> FailureCounts:
         ring, known = self._scans.get(name, (None, {}))
         drives = frozenset(device.id for device in found.drives)
-        failed = frozenset[int](), drives - found.readable, drives - found.writable
+        empty = found.stale(Staleness.REPLACED)
+        failed = frozenset[int](), (drives - found.readable) | empty, (drives - found.writable) | empty
         counts = {
             each: known[each] if ring is found.ring and each in known else fewest_available(found.ring, each)
             for each in set(failed)
@@ -51,7 +52,7 @@ class SurveyedTolerance:
         else:
             healthy = object_tolerance(slots, policy.erasure, is_strong=found.is_strong)
         left = healthy.after(slots - readable)._replace(writes=healthy.writes - (slots - writable))
-        return left.in_disks(self._slots_per_disk(name, found, drives - found.readable))
+        return left.in_disks(self._slots_per_disk(name, found, failed[1]))
 
     def _slots_per_disk(self, name: str, found: RingSurvey, failed: frozenset[int]) -> int:
         disks = {id: each for id, headers in found.responses.items() if (each := disks_of(headers))}

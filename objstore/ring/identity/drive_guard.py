@@ -52,6 +52,7 @@ class DriveGuard:
     foreign_file: Returns a file which shows that a drive holds another cluster's data, or None.
     stripped_file: Returns a file which shows that a drive has lost all extended attributes, or None.
     other_node: Returns the name of another node that has left its configuration on a drive, or "".
+    old_copy: Returns why a drive is too old to be used, or "".
     fs: Writes labels. Without it, the guard only reads, and logs nothing.
     """
 
@@ -66,6 +67,7 @@ class DriveGuard:
         monotonic: Callable[[], float] = time.monotonic,
         stripped_file: Callable[[Path], Path | None] = lambda drive: None,
         other_node: Callable[[Path], str] = lambda drive: "",
+        old_copy: Callable[[Path], str] = lambda drive: "",
     ) -> None:
         self.cluster = cluster
         self.places = places
@@ -73,6 +75,7 @@ class DriveGuard:
         self._foreign_file = foreign_file
         self._stripped_file = stripped_file
         self._other_node = other_node
+        self._old_copy = old_copy
         self._fs = fs
         self._monotonic = monotonic
         self._decisions: dict[str, _Decision] = {}
@@ -173,7 +176,7 @@ class DriveGuard:
                 f"the drive at {path} is not used, because it holds data of another cluster ({file.relative_to(path)} "
                 "was written with other hash secrets); mount the right drive there"
             )
-        if problem := self.attribute_problem(name):
+        if problem := self.attribute_problem(name) or self._old_copy(Path(path)):
             return problem
         if self._fs is not None:
             try:

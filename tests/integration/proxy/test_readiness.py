@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.core.policy import Policies
 from objstore.http.client.api import ConnectionPool
 from objstore.http.wsgi.readiness import ReadinessQuestion
@@ -14,9 +15,12 @@ from objstore.peers.exchange import BackendCaller
 from objstore.proxy.readiness import service, survey
 from objstore.ring.model import Ring
 from objstore.runtime import green
+from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk.fs import Fs
 from tests.support.http import running_server
 from tests.support.identities import OPEN
 from tests.support.rings import make_ring
+from tests.support.storage_nodes import StorageNodes, eventually
 
 
 @pytest.fixture
@@ -85,3 +89,23 @@ def test_a_survey_of_some_drives_decides_at_once(check, monkeypatch, status, is_
     requests = []
     assert check([status] * 3, requests).is_ready(ReadinessQuestion.WRITE) is is_ready
     assert requests.count("PROBE") == 6
+
+
+@pytest.mark.parametrize(("is_replaced", "tolerated"), [(True, 0), (False, 1)], ids=["replaced", "restored"])
+def test_maintenance_waits_for_a_drive_that_is_being_filled(tmp_path, monkeypatch, is_replaced, tolerated):
+    def verdicts():
+        readiness = service.ClusterReadiness(nodes.proxy().app._services)
+        eventually(readiness.tolerated_failures, "the survey has ended")
+        questions = ReadinessQuestion.WRITE, ReadinessQuestion.WRITE_WITHOUT_THIS_NODE
+        return *map(readiness.is_ready, questions), readiness.tolerated_failures()["gold"]["writes"]
+
+    monkeypatch.setattr(service, "_local_ids", lambda found: {1})
+    monkeypatch.setattr(service, "_EVALUATE_AT_S", (60,))
+    monkeypatch.setattr(survey, "DEADLINE_S", 60)
+    monkeypatch.setattr("objstore.proxy.readiness.tolerance.slots_per_disk", lambda *_: 1)  # The drives share a disk.
+    with StorageNodes(tmp_path, nodes=3) as nodes:
+        assert verdicts() == (True, True, 1)
+        (tmp_path / "cache0").mkdir()
+        states = SyncStateStore(nodes.device_root(0), tmp_path / "cache0", "objects", SystemClock())
+        states.write(Fs(), "sd0", SyncState(frozenset("0"), 16, held=frozenset("1"), is_successor=is_replaced))
+        assert verdicts() == (True, False, tolerated)

@@ -194,6 +194,17 @@ def test_an_arrival_survives_a_restart_and_counts_only_for_its_own_move(node):
     assert node.catching_up.lacking("d1", moving, OWN).is_second_round
 
 
+def test_a_drive_that_is_rolled_back_by_two_passes_is_stale(tmp_path):
+    node = Node(tmp_path)
+    node.run_pass()
+    (tmp_path / "snapshot").hardlink_to(node.drive / "votes/objects")
+    for _ in range(2):
+        node.clock.advance(30)
+        node.run_pass()
+    (tmp_path / "snapshot").replace(node.drive / "votes/objects")
+    assert node.has() == set()
+
+
 def test_a_pass_restores_the_record_that_reveals_an_emptied_drive(tmp_path):
     node = Node(tmp_path)
     node.run_pass()
