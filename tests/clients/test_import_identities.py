@@ -21,7 +21,7 @@ from tests.support.importing import KEY, OLD, VERSIONING, Importer, import_clust
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 S3 = "arn:aws:s3:::"
-_ACCOUNTS = 8
+_ACCOUNTS = 9
 _numbers = itertools.count()
 
 
@@ -332,6 +332,16 @@ def test_the_import_says_what_it_leaves_out(cluster, old, new, run):
     run.user, run.key = "root", KEY
     run()
     assert identities(run) == {"copied": 1, "unchanged": 7} and new.reads("key-of-root", "/plain/key")
+
+
+def test_users_get_no_access_to_the_buckets_that_the_account_has_without_consent(old, new, run):
+    ok(new.client().put("/private"))
+    ok(new.client().put("/private/key", b"1"))
+    old.add_user("everywhere", "readwrite")
+    assert "--identities yes" in refused(run(code=3))["identities"]
+    assert not new.reads("everywhere", "/private/key")
+    run("--identities", "yes")
+    assert new.reads("everywhere", "/private/key")
 
 
 def test_another_store_is_never_asked_for_identities(cluster, new, tmp_path):

@@ -22,7 +22,7 @@ from objstore.admin.importing.model import BucketPair
 from objstore.admin.importing.passes import ImportPass
 from objstore.cli.environment import secret
 from objstore.cli.importing.display import ImportDisplay
-from objstore.cli.importing.runs import ImportDestination, copies_identities
+from objstore.cli.importing.runs import ImportDestination, copies_identities, withholds_identities
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError
 from objstore.client.errors import ClientError
@@ -108,6 +108,8 @@ class DriveReader:
         assert new.s3 is not None and new.admin is not None
         if not copies_identities(self.arguments, self.display):
             return 0
+        if withholds_identities(self.arguments, self, new, one_pass):
+            return 1
         return copy_identities(self.identities, new.s3.credentials.secret, new.admin, one_pass)
 
     def pairs(

@@ -18,7 +18,7 @@ from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.minio_admin import MinioAdmin
 from objstore.admin.importing.model import BucketPair
 from objstore.admin.importing.passes import ImportPass
-from objstore.admin.importing.report import ImportCounts
+from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.cli.importing.display import ImportDisplay
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
@@ -30,6 +30,8 @@ from objstore.core.version_names import NULL
 INCOMPLETE = 3
 _MAP = "--version-map records the new ones"
 _NEXT_STEP = "Stop the source's clients and add --final to end the import. Lifecycle rules and quotas follow then."
+_HAS_IDENTITIES = "has identities"
+"""The fact that a pass has begun to copy them. The later ones keep them current, whichever buckets appear."""
 
 
 class ImportDestination(NamedTuple):
@@ -75,6 +77,21 @@ def copies_identities(arguments: argparse.Namespace, display: ImportDisplay) -> 
         display.notice(f"{LEFT_OUT} with single buckets, unless you add --identities yes")
         return False
     return bool(arguments.identities != "no")
+
+
+def withholds_identities(
+    arguments: argparse.Namespace, source: SourceReader, new: ImportDestination, one_pass: ImportPass
+) -> bool:
+    """Reports a problem, and returns True, if the source's policies would open buckets that the account has already."""
+    if arguments.identities is not None or one_pass.journal.fact("", _HAS_IDENTITIES):
+        return False
+    imported = {name for _, name in source.buckets()}
+    if other := next((each.name for each in new.account.containers() if each.name not in imported), ""):
+        why = f"their policies could also cover this account's bucket {other}; add --identities yes or no"
+        one_pass.observer.problem(ImportProblem("", "identities", "", f"{LEFT_OUT}, because {why}"))
+        return True
+    one_pass.journal.set_fact("", _HAS_IDENTITIES, "yes")
+    return False
 
 
 class ImportRun:

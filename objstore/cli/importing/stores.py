@@ -16,7 +16,7 @@ from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.admin.importing.swift import SwiftContainerPair
 from objstore.cli.importing.display import ImportDisplay
-from objstore.cli.importing.runs import ImportDestination, copies_identities
+from objstore.cli.importing.runs import ImportDestination, copies_identities, withholds_identities
 from objstore.cli.importing.source import ImportSource
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError
@@ -68,6 +68,8 @@ class StoreReader:
             self._display.notice(f"{LEFT_OUT}, because only MinIO shows them with their secrets")
         if minio is None or not copies_identities(self._arguments, self._display):
             return 0
+        if withholds_identities(self._arguments, self, new, one_pass):
+            return 1
         return import_identities(minio.admin, minio.destination, one_pass, is_required=choice == "yes")
 
     def pairs(
