@@ -5,8 +5,11 @@ import dataclasses
 
 import pytest
 
+from objstore.cluster.local.identity import identity_of
+from objstore.config.cluster import load_cluster
 from objstore.config.inifile import IniEntry, read_ini
 from objstore.config.report import pipeline
+from objstore.http.client.peer_identity import calling_as
 from objstore.http.client.pool import ConnectionPool
 from objstore.middleware.pipeline import MANDATORY, canonical
 from objstore.node.assembly import build, complete_pipeline
@@ -36,7 +39,8 @@ OF_S3 = frozenset({"keymaster", "encryption"})
 @pytest.fixture(scope="module")
 def ini(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("assembly") / "cluster", nodes=1, replicas=1) as cluster:
-        yield read_ini(cluster.directory.etc / "proxy-server.conf")
+        with calling_as(identity_of(load_cluster(cluster.directory.etc))):
+            yield read_ini(cluster.directory.etc / "proxy-server.conf")
         for pool in ConnectionPool._all.live():
             pool.close()
 
