@@ -1,10 +1,10 @@
 """The sync state of a drive: the partitions for which it has every write that it has acknowledged.
 
-A drive still responds after it was emptied, replaced or restored from an older copy, or was offline for longer than
-tombstones are kept. So does a drive to which the ring has just assigned a partition. The data that such a drive returns
-is valid, but its "not found" proves nothing. The replica is stale: it does not count towards a majority until all other
-replicas have backfilled it (replication/backfill.py). Its servers report this in every response
-(wire/consistency/times.py).
+A drive still responds after it was emptied, replaced or restored from an older copy. So does a drive to which the ring
+has just assigned a partition. The data that such a drive returns is valid, but its "not found" proves nothing. The
+replica is stale: it does not count towards a majority until all other replicas have backfilled it
+(replication/backfill.py). Its servers report this in every response (wire/consistency/times.py). A drive that was only
+offline has lost nothing, and the others keep their tombstones for it (replication/horizon.py).
 
     <drive>/votes/<datadir>        <marker> <partition count of the ring> <Unix time in seconds>
                                    <partition> <partition> …                    the partitions that are in sync
@@ -18,8 +18,8 @@ replicas have backfilled it (replication/backfill.py). Its servers report this i
 A marker is random, but takes its first half from the file that it replaces, or else from votes/new. The record in
 recon_cache_path is kept off the drive, so it identifies the drive: if the drive lacks the recorded file, it was
 emptied, and if it has a different file, it was restored from a copy. If the first half of the marker differs too, it is
-another drive. Without a record, the drive's own file is trusted. A drive with none of these files is untracked and
-counts as in sync. Other releases and Swift ignore these files.
+another drive. Without a record, the drive's own file is trusted for a week. A drive with none of these files is
+untracked and counts as in sync. Other releases and Swift ignore these files.
 
 A stale partition is *held* if nothing shows that the drive has lost what was acknowledged in its place, as after the
 drive was copied or switched off for long. A drive that replaces another holds nothing, and neither does one hold a
@@ -50,7 +50,7 @@ from objstore.runtime.disk.fs import Fs
 DIRECTORY = "votes"
 _NEW = "new"
 REMEMBERED_S = 604_800.0
-"""The default time for which tombstones are kept."""
+"""The age above which a file without a record may be an old copy. Running replicators rewrite it far more often."""
 STALE_PARTITIONS = "without_vote"
 """The name of the replicator's counter of partitions that are still stale after a pass."""
 _MARK_BYTES = 8
@@ -318,13 +318,13 @@ class SyncStateStore:
             fs.replace_file(self._record_path(drive), " ".join(fields).encode())
 
     def _read(self, drive: str) -> SyncState:
-        """Reads the drive's file. Returns NONE if it is damaged, belongs to another drive or is too old."""
+        """Reads the drive's file. Returns NONE if it is damaged, is not the recorded one, or may be an old copy."""
         if (parsed := self._parsed(drive)) is None:
             return NONE
         (ballot, found), recorded = parsed, self._recorded(drive)
         if recorded is not None and not _names(recorded, [ballot.mark, str(found.st_ino)]):
             return NONE
-        if self._clock.now().seconds - ballot.written_s > self._remembered_s:
+        if recorded is None and self._clock.now().seconds - ballot.written_s > self._remembered_s:
             return NONE
         self._known[drive] = (found.st_ino, found.st_mtime_ns), ballot
         return ballot

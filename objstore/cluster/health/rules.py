@@ -578,13 +578,14 @@ def _daemon_problem(daemon: DaemonSnapshot, now_s: float, facts: ClusterSnapshot
 
 
 def _replication_problem(fact: ReplicationSnapshot, now_s: float, started_s: float) -> HealthProblem | None:
+    if now_s - started_s <= CATCH_UP_S:
+        return None
     age_s = now_s - fact.last_s
     text = f"the replication of {ring_content(fact.kind)} on {fact.node} finished its last pass {duration(age_s)} ago"
     if age_s > RECLAIM_AGE_S:
         text += "; no node reclaims deletions until it succeeds"
         return HealthProblem(ClusterHealth.DATA_AT_RISK, "replication", fact.node, text)
-    is_late = age_s > REPLICATION_AGE_MAX_S and now_s - started_s > CATCH_UP_S
-    return _degraded("replication", fact.node, text) if is_late else None
+    return _degraded("replication", fact.node, text) if age_s > REPLICATION_AGE_MAX_S else None
 
 
 def _reclaim_problems(facts: ClusterSnapshot, now_s: float) -> Iterator[HealthProblem]:

@@ -65,6 +65,8 @@ def older(drive):
 
 
 def long_away(drive):
+    """Nothing but its age then shows that the drive may be an old copy."""
+    (drive.memory / "votes-d1-objects").unlink()
     drive.clock.advance(REMEMBERED_S + 1)
 
 
@@ -96,6 +98,11 @@ def test_it_has_those_again_that_are_written_then(drive, what):
     what(drive)
     drive.mark("3")
     assert drive.has(running) == drive.has() == [3]
+
+
+def test_a_recorded_drive_stays_in_sync_through_a_long_stop_or_a_jump_of_the_clock(drive):
+    drive.clock.advance(50 * REMEMBERED_S)
+    assert drive.has() == [0, 3]
 
 
 def test_no_flipped_bit_or_truncation_puts_another_partition_in_sync(drive):

@@ -99,6 +99,7 @@ def copies(**short):
         (ClusterSnapshot(daemons=(daemon(is_complete=False, lasting=LASTING),)), DEGRADED, ["pass-failed"]),
         (ClusterSnapshot(disks=(disk(pending=1, pending_oldest_s=NOW_S - 9999),), started_s=NOW_S - 5), OK, []),
         (ClusterSnapshot(replication=(replicated(REPLICATION_AGE_MAX_S + 1),), started_s=NOW_S - 5), OK, []),
+        (ClusterSnapshot(replication=(replicated(RECLAIM_AGE_S + 1),), started_s=NOW_S - 5), OK, []),
         (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 86),)), OK, []),
         (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 95),)), DEGRADED, ["overdue"]),
         (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 95, state="running"),)), OK, []),
