@@ -15,6 +15,7 @@ from objstore.core.object_lock import (
     LOCK,
     ON,
     DefaultRetention,
+    LockRefused,
     VersionLock,
     check_lockable,
     lock_of,
@@ -26,6 +27,7 @@ from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_access.terms import WriteTerms
 from objstore.object_layer.formats import format_of
+from objstore.runtime.confirmed_time import deadline_refusal
 
 
 def get(store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -52,6 +54,8 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     lock = requested_locks.take_requested(request)
     default = DefaultRetention.load(request.info.sysmeta[BUCKET_LOCK])
     if lock.retention is None and default is not None:
+        if why := deadline_refusal("the bucket's default retention"):
+            raise LockRefused("ServiceUnavailable", why)
         lock = replace(lock, retention=default.starting_at(store.clock.now().seconds))
     if lock.retention is not None or lock.hold == ON:
         check_lockable(request.header)

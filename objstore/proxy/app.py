@@ -27,6 +27,7 @@ from objstore.core.errors import (
     ClientDisconnected,
     ClientTooSlow,
     InvalidName,
+    RetryNeeded,
     UnknownPolicy,
 )
 from objstore.core.http.headers import title
@@ -54,7 +55,7 @@ from objstore.http.wsgi.moves import MOVES
 from objstore.http.wsgi.readiness import READINESS
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import HTML, Response, page, response_for_error
+from objstore.http.wsgi.response import HTML, Response, page, response_for_error, retry_needed
 from objstore.http.wsgi.shard_maps import SHARD_MAPS
 from objstore.object_access.store import ObjectStore
 from objstore.peers.local.objects import LocalObjects
@@ -278,6 +279,8 @@ class ProxyApp:
             return page(CLIENT_CLOSED_REQUEST)
         except ClientTooSlow:
             return page(HTTPStatus.REQUEST_TIMEOUT)
+        except RetryNeeded as error:
+            return retry_needed(str(error))
         except UnknownPolicy as error:
             self._services.logger.error("request failed: path=%r reason=%r", request.path, str(error))
             return page(HTTPStatus.SERVICE_UNAVAILABLE)

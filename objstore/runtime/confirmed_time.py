@@ -71,6 +71,19 @@ def is_suspended() -> bool:
     return now is not None and now.lead_s != 0
 
 
+def deadline_refusal(what: str) -> str:
+    """Returns why a deadline cannot be counted from now, or "". While the wall clock is ahead, neither time is safe.
+
+    By a wrong clock, a lock would last too long. By the anchor of a machine that really was paused, it would end early.
+    """
+    if (now := present()) is None or now.lead_s <= 0:
+        return ""
+    return (
+        f"The server's clock has jumped ahead, so {what} cannot be dated. "
+        "Its operator must correct the clock, or run objstore confirm-time."
+    )
+
+
 def confirmed_s(time_s: float) -> float:
     """Returns a Unix time from the local clock or a peer's, or the confirmed time if that has not got so far."""
     now = present()

@@ -106,6 +106,62 @@ def test_a_jump_ahead_takes_effect_only_when_it_is_confirmed(store):
     store.assert_ended()
 
 
+def test_no_deadline_counts_from_a_clock_that_is_ahead_and_later_writes_replace_misdated_ones(store):
+    store.fill()
+    store.clock.set(365)
+    refused = store.s3.put("/locked/new", b"5")
+    assert refused.status == 503 and b"objstore confirm-time" in refused.body
+    login = store.cluster.raw_request("GET", "/auth/v1.0", headers={"X-Storage-User": USER, "X-Storage-Pass": KEY})
+    expiring = {"X-Auth-Token": login[1]["x-auth-token"], "X-Delete-After": "60"}  # The earlier token has expired.
+    for method in ("PUT", "POST"):
+        status, _, body = store.cluster.raw_request(method, "/v1/AUTH_ann/logs/brief", b"", expiring)
+        assert status == 503 and b"objstore confirm-time" in body
+    paths = [f"/{bucket}/{key}" for bucket in ("logs", "bin") for key in ("deleted", "replaced")]
+    assert {store.s3.put(path, b"misdated").status for path in paths} == {200}
+
+    store.clock.set(0)
+    assert store.s3.put("/locked/new", b"5").status == 200
+    for bucket in ("logs", "bin"):
+        assert store.s3.put(f"/{bucket}/replaced", b"later").status == 200
+        assert store.s3.delete(f"/{bucket}/deleted").status == 204
+        assert store.s3.get(f"/{bucket}/replaced").body == b"later"
+        assert store.s3.get(f"/{bucket}/deleted").status == 404
+        listing = store.s3.get(f"/{bucket}").body
+        assert b"<Size>5</Size>" in listing and b"deleted" not in listing
+
+
+@pytest.mark.long
+def test_what_is_written_after_a_real_pause_keeps_its_whole_life(store):
+    """The node cannot distinguish this from a jump. By the remembered time, the object would be 60 days old."""
+    store.fill()
+    store.cluster.stop()
+    store.clock.set(60)
+    store.cluster.start()
+    store.wait_for_lead(60)
+    assert store.s3.put("/logs/ruled-later", b"5").status == 200
+    assert objstore("confirm-time", store.cluster.directory.root)[0] == 0
+    store.assert_ended()
+    assert store.s3.get("/logs/ruled-later").status == 200
+
+
+@pytest.mark.long
+def test_neither_a_stop_of_13_days_nor_a_jump_puts_data_at_risk_or_makes_drives_stale(tmp_path):
+    def reasons():
+        report = json.loads(cluster.objstore("status", cluster.directory.root, "--json")[1])
+        return {each["what"] for each in report["reasons"]} & {"replication", "votes"}
+
+    clock = WallClock(tmp_path / "offset")
+    with Cluster(tmp_path / "c", nodes=3, replicas=3, within=clock.prefix) as cluster:
+        assert cluster.request("PUT", "/c")[0] == cluster.request("PUT", "/c/o", b"1")[0] == 201
+        until(lambda: len(list(cluster.directory.root.glob("cache/*/votes-*"))) >= 9, "the drives are tracked")
+        cluster.stop()
+        clock.set(13)
+        cluster.start()
+        assert not reasons()
+        clock.set(365)
+        assert not reasons()
+
+
 @pytest.mark.long
 def test_a_corrected_clock_needs_no_command_and_a_restart_confirms_nothing(store):
     store.fill()

@@ -122,7 +122,7 @@ def check_drive(
         yield DoctorFinding(
             "timestamps",
             f"{path}: {name} is {ahead_s:.0f} s in the future",
-            "correct the clock; until that time, new writes to this object are superseded",
+            "check the clock; if it is right, this object was written while it was ahead, and its lifecycle is late",
         )
 
 

@@ -13,7 +13,7 @@ from objstore.consistency.conflicts import (
 )
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.entries import HIDDEN, key_of, names_entry, stored_name
-from objstore.core.errors import BadRequest, BodyTooLarge
+from objstore.core.errors import BadRequest, BodyTooLarge, RetryNeeded
 from objstore.core.format_conversion import CONVERTS
 from objstore.core.http.headers import environ_key, is_true, title
 from objstore.core.info import ContainerInfo
@@ -52,6 +52,7 @@ from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import Overwritten, is_done_by_quorum, timestamp_after, timestamp_of
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime.concurrency import cohorts
+from objstore.runtime.confirmed_time import deadline_refusal
 from objstore.runtime.media_types import guess_media_type
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import ON_QUORUM
@@ -336,13 +337,15 @@ class ObjectWrites:
     def _change(
         self, request: Request, path: ClientPath, index: int, container: ContainerInfo, *, may_expire: bool
     ) -> ObjectChange:
-        """Builds the change. Raises BadRequest for an invalid expiry time."""
+        """Builds the change. Raises BadRequest for an invalid expiry time, or RetryNeeded."""
         timestamp = timestamp_of(request, self._services.clock)
         expires = None
         if may_expire:
             expires = delete_at(request.header("x-delete-at"), request.header("x-delete-after"), timestamp.seconds)
             if request.environ.get(NEVER_EXPIRES) or container.holds_locks:
                 expires = None
+            elif request.header("x-delete-after") is not None and (why := deadline_refusal("X-Delete-After")):
+                raise RetryNeeded(why)
         names, replicated = _names(path), uses_replication(request.environ)
         place = self._services.object_place(index, *names)
         return ObjectChange(request, names, place, index, container, timestamp, expires, replicated)
