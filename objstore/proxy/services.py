@@ -33,7 +33,7 @@ from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import Key, NodeOrder, Ordering, ReadCandidates, Timings, WriteCandidates
 from objstore.proxy.read.damaged_archives import DamagedArchives
-from objstore.proxy.read.database_quorum import DatabaseQuorumRead
+from objstore.proxy.read.database_quorum import DatabaseQuorumRead, read_by_quorum
 from objstore.proxy.read.first_response import FirstResponseRead, ReadTimeouts
 from objstore.proxy.read.plan import ReadPlan
 from objstore.proxy.read.primary_calls import PlainPeers, PrimaryCallContext, PrimaryCalls
@@ -269,14 +269,8 @@ class Services:
             request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "yes")])
         if place.settings.is_strong and len(place.members) > 1:
             accepts_half = self.cluster.policies.has_erasure_coding
-            for is_patient in (False, True):
-                calls = self.primary_calls(place, request, use_replication)
-                quorum_read = DatabaseQuorumRead(
-                    calls, with_rows=with_rows, accepts_half=accepts_half, is_patient=is_patient
-                )
-                quorum_read.run()
-                if not (quorum_read.is_unrepaired and calls.has_postponed_repair):
-                    break
+            new_calls = partial(self.primary_calls, place, request, use_replication)
+            quorum_read = read_by_quorum(new_calls, with_rows=with_rows, accepts_half=accepts_half)
             self._note_primaries(place, quorum_read.voters.named)
             if not quorum_read.is_unknown:
                 return quorum_read

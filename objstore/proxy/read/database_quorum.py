@@ -7,7 +7,8 @@ their rows to it, as replication does, and the proxy sends the request again. Th
 was acknowledged before the read began. Concurrent changes may or may not be included. If a replica fails
 during the repair, as one on a frozen or full drive does, the read continues without it and queries the next member. If
 no repair succeeds, a majority with equal digests serves the read. Listings have a last resort in majority_listing.py.
-A long repair counts as a failure at first. The read waits for one only if the other replicas cannot serve it.
+A long repair counts as a failure at first. The read waits for one only if the other replicas cannot serve it. The same
+holds for a replica that reports its digest and then stalls, as one does whose drive is busy with a large file.
 
 The replicas of a busy container always differ by the rows in flight. Repairs for each page would slow the servers down,
 and so leave more rows in flight. A large container is therefore repaired only if the pages themselves differ.
@@ -25,15 +26,39 @@ of the replicas suffice then too, so that damage to one of two replicas stays in
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.quorum import quorum_size
 from objstore.core.http.headers import title
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
-from objstore.proxy.read.primary_calls import PrimaryCalls
+from objstore.proxy.read.primary_calls import PrimaryCalls, StepStalled
 from objstore.wire.consistency.times import DIGEST, NO_DATABASE, PAGE_DIGEST, URGENT, WANTS_PAGE_DIGEST, DatabaseDigest
+
+
+def read_by_quorum(new_calls: Callable[[], PrimaryCalls], *, with_rows: bool, accepts_half: bool) -> DatabaseQuorumRead:
+    """Runs a read. It starts again without a member that may have stalled it, and at last waits for every member.
+
+    A push can stall at either of its ends, so they are left out in turn.
+    """
+
+    def attempt(*, without: int | None = None, gives_up: bool = False, is_patient: bool = False) -> DatabaseQuorumRead:
+        calls = new_calls()
+        if without is not None:
+            calls.leave_out(without)
+        if gives_up:
+            calls.limit_steps()
+        read = DatabaseQuorumRead(calls, with_rows=with_rows, accepts_half=accepts_half, is_patient=is_patient)
+        read.run()
+        return read
+
+    first = attempt(gives_up=True)
+    for member in first.stalled:
+        read = attempt(without=member, gives_up=member != first.stalled[-1])
+        if read.status != HTTPStatus.SERVICE_UNAVAILABLE:
+            return read
+    return attempt(is_patient=True) if first.stalled or first.awaits_repair else first
 
 
 class DatabaseQuorumRead:
@@ -42,6 +67,7 @@ class DatabaseQuorumRead:
     Call run() once. The result is then `winner`, or else `status` and `heads`, as in FirstResponseRead. `is_unknown` is
     true if a server returns no digest, in which case a quorum read is no better than any other.
     `is_unrepaired` is true if the read has failed because replicas differ and could not be repaired.
+    `stalled` has the members of a step on which the read has given up.
     """
 
     def __init__(
@@ -63,6 +89,12 @@ class DatabaseQuorumRead:
         self.heads: dict[int, dict[str, str]] = {}
         self.status: int = HTTPStatus.SERVICE_UNAVAILABLE
         self.is_unknown = self.is_unrepaired = False
+        self.stalled: tuple[int, ...] = ()
+
+    @property
+    def awaits_repair(self) -> bool:
+        """Whether the read has failed, and a repair that it needs continues in the background."""
+        return self.is_unrepaired and self._calls.has_postponed_repair
 
     @property
     def has_found_no_database(self) -> bool:
@@ -92,6 +124,8 @@ class DatabaseQuorumRead:
                 self._exclude(failed)
             if self._excluded and not self.is_unknown:
                 self.is_unrepaired = not self._respond_without_repair()
+        except StepStalled as step:
+            self.stalled = step.members
         finally:
             if self._first is not None and self.winner is None:
                 calls.let_go(self._first)
@@ -197,8 +231,9 @@ class DatabaseQuorumRead:
         if page is None or not calls.send(calls.nodes[other], request):
             return False
         awaited = calls.active[-1]
+        until_s = calls.end_of_step_s()
         while awaited in calls.active:
-            for exchange in calls.wait():
+            for exchange in calls.wait_in_step(until_s, other):
                 self._record(exchange)
         return awaited.head is not None and awaited.head.headers.get(PAGE_DIGEST) == page and other in self._counted()
 
@@ -221,8 +256,9 @@ class DatabaseQuorumRead:
         calls = self._calls
         if not calls.send(calls.nodes[primary], calls.request):
             return False
+        until_s = calls.end_of_step_s()
         while calls.active and self._first is None:
-            for exchange in calls.wait():
+            for exchange in calls.wait_in_step(until_s, primary):
                 self._record(exchange)
         if self._first is None or (was_in_sync and primary not in self.voters.indexes):
             return False

@@ -25,6 +25,7 @@ from objstore.proxy.read.first_response import ReadTimeouts
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.concurrency.running_time import monotonic_at, running_s
 from objstore.wire.consistency.lease import LESSEE
 from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES, TO, devices_in
@@ -37,6 +38,15 @@ RETRY_S = 600.0
 """How long a server that does not support TIMES gets a HEAD instead."""
 _KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(LESSEE), title(ACCEPTS_LOSS))
 _UNRESPONSIVE_FACTOR = 4
+_STEP_FACTOR = 2
+"""A step with a member that has already responded may take this many times `concurrency_s`, if another could serve."""
+
+
+class StepStalled(Exception):
+    """A step has exceeded the limit of PrimaryCalls.limit_steps(). Any of `members` can be the cause."""
+
+    def __init__(self, *members: int) -> None:
+        self.members = members
 
 
 class PlainPeers:
@@ -91,6 +101,7 @@ class PrimaryCalls:
         self._waiting = deque(primaries)
         self.active: list[BackendExchange] = []
         self.has_postponed_repair = False
+        self._step_s = math.inf
         self.damaged: set[int] = set()
         """The members that have reported that they have lost the data."""
         self.key_heads: set[str] | None = set() if request.method != PROMISE and is_whole_key(request.path) else None
@@ -99,6 +110,25 @@ class PrimaryCalls:
     @property
     def has_differing_heads(self) -> bool:
         return bool(self.key_heads) and not is_agreed_head(self.key_heads or ())
+
+    def leave_out(self, member: int) -> None:
+        """Treats a member as unreachable. Call it before any request is sent."""
+        self._waiting.remove(self.nodes[member])
+
+    def limit_steps(self) -> None:
+        """Makes a slow wait_in_step() or push raise StepStalled, if requests are hedged and a member can be spared."""
+        if self._times.concurrency_s is not None and len(self.nodes) > self.seats.majority:
+            self._step_s = _STEP_FACTOR * self._times.concurrency_s
+
+    def end_of_step_s(self) -> float:
+        """Returns the running time at which a step that begins now has stalled."""
+        return running_s() + self._step_s
+
+    def wait_in_step(self, until_s: float, member: int) -> list[BackendExchange]:
+        """Works like wait(), for a step that needs this member. `until_s` is from end_of_step_s()."""
+        if running_s() >= until_s:
+            raise StepStalled(member)
+        return self.wait(monotonic_at(until_s))
 
     def send_next(self, request: BackendRequest) -> bool:
         """Sends the request to the next reachable member. Returns False if none is left."""
@@ -216,7 +246,11 @@ class PrimaryCalls:
         headers = [*self.how_new.headers, (TO, ",".join(map(str, ids))), *more_headers]
         request = self.how_new._replace(method=SPREAD, headers=headers)
         exchange = self._context.caller.start(holder, request, use_replication=self._use_replication)
-        if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + self._times.answer_s):
+        timeout_s = min(self._step_s, self._times.answer_s)
+        if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + timeout_s):
+            if timeout_s < self._times.answer_s:
+                exchange.discard()
+                raise StepStalled(*lacking, holder.index or 0)
             exchange.fail(PeerTimedOut(f"no response to {SPREAD}"))
         if not self.check_response(exchange):
             return None
