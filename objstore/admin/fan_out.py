@@ -57,7 +57,7 @@ def query_other_nodes(
     )
     found: NodeResponses[T] = NodeResponses()
     for node in others:
-        result = results.get(node.name, NodeResponses({}, {node.name: "no response"}))
+        result = results.get(node.name, NodeResponses({}, {node.name: f"no response within {turns * deadline_s:g} s"}))
         found.good.update(result.good)
         found.problems.update(result.problems)
     return found

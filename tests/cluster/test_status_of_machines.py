@@ -86,4 +86,6 @@ def test_status_stays_ok_while_three_machines_join(tmp_path):
             machines.add()
             watch()
         until(lambda: not watch()["change"], "the change has ended", 10 * PATIENCE_S, 4)
-        assert watch()["machines"]["requests_survive"] and problems == []
+        # Status claims no tolerance while a node's report is late.
+        until(lambda: watch()["machines"]["requests_survive"], "the cluster survives the loss of a machine", poll_s=4)
+        assert problems == []
