@@ -273,3 +273,15 @@ def test_a_read_of_a_missing_object_does_not_wait_for_a_frozen_handoff(
     nodes.refuses = lambda kind, node, environ: asked.append((kind, node))
     assert proxy.get(PATH).status == 404
     assert (("object", handoff) in asked) == is_asked
+
+
+def test_a_rollback_that_nothing_has_noticed_yet_serves_no_old_data_by_itself(nodes, proxy, primaries):
+    """A machine that resumes from a snapshot counts as in sync at first. Every majority has another replica."""
+    for rolled_back in primaries:
+        assert proxy.put(PATH, body=b"old").status == 201
+        with Away(nodes, rolled_back):
+            assert proxy.put(PATH, body=b"new").status == 201
+        assert {proxy.get(PATH).body for _ in range(6)} == {b"new"}
+        with Away(nodes, rolled_back):
+            assert proxy.delete(PATH).status == 204
+        assert {proxy.get(PATH).status for _ in range(6)} == {404}
