@@ -9,6 +9,7 @@ from __future__ import annotations
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 
 __all__ = [
+    "STORE_FULL",
     "BadRequest",
     "BodyTooLarge",
     "ClientDisconnected",
@@ -30,6 +31,12 @@ __all__ = [
     "UnknownPolicy",
     "EtagMismatch",
 ]
+
+STORE_FULL = (
+    "The store is full. Delete objects or add drives, and then try again. "
+    "A new drive helps once the first data has moved to it; objstore status shows when."
+)
+"""The message of a 507 in both APIs."""
 
 
 class DomainError(Exception):

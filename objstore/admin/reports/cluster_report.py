@@ -30,7 +30,7 @@ from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.state.change_steps import steps_of
 from objstore.cluster.state.members import NODES_MAX
 from objstore.cluster.state.members import read as read_members
-from objstore.cluster.status.changes import change_row, local_change
+from objstore.cluster.status.changes import change_row, local_change, space_returns
 from objstore.cluster.status.collect import available_replica_counts, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.disks import disks_in, shared_disk_rows
@@ -136,9 +136,11 @@ def merge_reports(
         for name, problem in others.problems.items()
     ]
     nodes = [node.plain() for report in (here, *others.good.values()) for node in report.objects("nodes", NODES_MAX)]
+    progress = progress_rows(dict(each for report in reports for each in _progress(report)))
     if mine.get("is_moving_data"):
+        relief = RELIEF_STEP.format(when=space_returns(_ring_change(mine), progress, time.time()))
         giving = {(node["name"], drive["name"]) for node in nodes for drive in node["drives"] if drive["leaving"]}
-        found = [_unless_relieved(finding, giving) for finding in found]
+        found = [_unless_relieved(finding, giving, relief) for finding in found]
     reasons = [finding.reason for finding in found]
     writable = _missing_copies(directory, lost | read_only, stale) if read_only else ()
     # A node of an earlier release does not list its full drives, but has been probed unless the cluster is large.
@@ -150,7 +152,6 @@ def merge_reports(
         largest_upload_bytes=mine.get("largest_upload_bytes"),
     )
     is_upper_bound = hides_stale_replicas(reasons, {node["name"] for node in nodes} | others.problems.keys() - down)
-    progress = progress_rows(dict(each for report in reports for each in _progress(report)))
     probed = [
         each for report in reports for each in disks_in(report) if lost.isdisjoint([each.place, (each.place[0], "")])
     ]
@@ -192,12 +193,12 @@ def _added_replicas(directory: ClusterDirectory, reports: Sequence[Fields]) -> i
     return max(each.added_replicas for each in (*changes, *([latest.steps] if latest else [])))
 
 
-def _unless_relieved(finding: _Finding, giving: Collection[tuple[str, str]]) -> _Finding:
+def _unless_relieved(finding: _Finding, giving: Collection[tuple[str, str]], relief: str) -> _Finding:
     """Replaces the advice to add drives for a full drive whose data is already moving to others."""
     reason = finding.reason
     if reason.what not in ("full", "near-full") or (reason.node, drive_of(reason)) not in giving:
         return finding
-    return _Finding(replace(reason, text=f"{reason.text.rpartition('; ')[0]}; its data is moving"), RELIEF_STEP)
+    return _Finding(replace(reason, text=f"{reason.text.rpartition('; ')[0]}; its data is moving"), relief)
 
 
 def _unreported(node: str, problem: str) -> HealthProblem:
@@ -209,10 +210,13 @@ def _change(
     mine: Mapping[str, Any], reports: Sequence[Fields], progress: Sequence[Mapping[str, Any]]
 ) -> dict[str, Any] | None:
     """Returns the field `change`, whose remaining time follows from the drives of all nodes."""
-    own = mine.get("ring_change")
     is_reloading = any(report.plain().get("is_reloading") is True for report in reports)
-    change = RingChange(steps_of(own), own["is_paused"]) if own else None
-    return change_row(change, progress, time.time(), is_reloading=is_reloading)
+    return change_row(_ring_change(mine), progress, time.time(), is_reloading=is_reloading)
+
+
+def _ring_change(mine: Mapping[str, Any]) -> RingChange | None:
+    own = mine.get("ring_change")
+    return RingChange(steps_of(own), own["is_paused"]) if own else None
 
 
 def _verification(directory: ClusterDirectory, here: Fields, others: NodeResponses[Fields]) -> VerificationSummary:

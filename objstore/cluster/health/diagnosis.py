@@ -81,7 +81,7 @@ STEPS = {
 A fix may discard data only if it states the condition under which that is safe, because a drive that is unmounted or a
 node that is down looks the same as a lost one. tests/cluster/test_advice.py executes every command.
 """
-RELIEF_STEP = "Wait. Data is moving from this drive to others, and its space returns after the move."
+RELIEF_STEP = "Wait. Data is moving from this drive to others, and its space for uploads returns {when}."
 """The fix that replaces the addition of a drive while a change is relieving the full one."""
 DRIVE_STEPS = {
     " is missing": "Mount the drive again. If a new drive is at its place, or the link to it was lost: "

@@ -15,7 +15,6 @@ from objstore.http.wsgi.environ import Environ
 from objstore.wire.request import USES_RESERVE
 
 USES_RESERVE_KEY = environ_key(USES_RESERVE)
-STORE_FULL = "The store is full. Delete objects or add drives, and then try again."
 
 lacks_space: ContextVar[bool] = ContextVar("lacks_space", default=False)
 """Whether full drives have denied a quorum to a write of the request that this green thread serves."""

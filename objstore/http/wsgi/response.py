@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from html import escape
 
-from objstore.core.errors import BadRequest, DomainError, RetryNeeded
+from objstore.core.errors import STORE_FULL, BadRequest, DomainError, RetryNeeded
 from objstore.core.http.headers import cached_title
 from objstore.http.status import HTTPStatus, reason, status_line
 from objstore.http.wsgi.environ import ERRORS, Environ, StartResponse
-from objstore.http.wsgi.free_space import STORE_FULL, lacks_space
+from objstore.http.wsgi.free_space import lacks_space
 from objstore.http.wsgi.met_damage import met_damage
 
 HTML = "text/html; charset=UTF-8"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from objstore.core.errors import DomainError
+from objstore.core.errors import STORE_FULL, DomainError
 
 CODES: Mapping[str, tuple[int, str]] = {
     "AccessControlListNotSupported": (400, "ACLs are disabled for this bucket (BucketOwnerEnforced)."),
@@ -28,7 +28,7 @@ CODES: Mapping[str, tuple[int, str]] = {
     "IllegalLocationConstraintException": (400, "This location is not available."),
     "IllegalVersioningConfigurationException": (400, "The versioning status must be Enabled or Suspended."),
     "IncompleteBody": (400, "The body is shorter than its declared length."),
-    "InsufficientStorage": (507, "The store is full. Delete objects or add drives, and then try again."),
+    "InsufficientStorage": (507, STORE_FULL),
     "InternalError": (500, "An internal error occurred. The server's log has the details."),
     "InvalidAccessKeyId": (403, "The access key does not exist."),
     "InvalidArgument": (400, "A parameter has an invalid value."),

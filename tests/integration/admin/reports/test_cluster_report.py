@@ -5,7 +5,9 @@ import pytest
 from objstore.admin.fan_out import NodeResponses
 from objstore.admin.reports.cluster_report import merge_reports, validate_report
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.rules import RingChange
 from objstore.cluster.state.change_steps import ChangeSteps
+from objstore.cluster.status.changes import space_returns
 from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.ring.formats.ring_file import load
@@ -206,6 +208,19 @@ def test_no_further_drive_is_advised_while_data_leaves_the_full_one(directory, i
     full["nodes"][0]["drives"][0]["leaving"] = leaving
     (found,) = merge_reports(directory, {**report("n1"), "is_moving_data": is_moving}, others(n2=full))["reasons"]
     assert (found["step"].startswith("Wait."), "add drives" in found["text"]) == (waits, not waits)
+
+
+@pytest.mark.parametrize(
+    ("steps", "now_s", "copying_left_s", "when"),
+    [
+        (ChangeSteps(1, 2, 10, 90, 1000), 1010, None, "when step 1 has been copied, in no less than 80 s"),
+        (ChangeSteps(1, 2, 10, 90, 1000), 1200, 600, "when step 1 has been copied, in about 10 min"),
+        (ChangeSteps(2, 2, 90, 0, 1000), 1010, None, "within about 30 s"),
+        (None, 1010, None, "within about 30 s"),
+    ],
+)
+def test_the_advice_for_a_full_drive_says_when_its_space_returns(steps, now_s, copying_left_s, when):
+    assert space_returns(steps and RingChange(steps), [{"left_s": copying_left_s}], now_s) == when
 
 
 def test_a_wrong_server_that_every_node_notices_is_named_once(directory):
