@@ -160,6 +160,10 @@ def test_neither_a_stop_of_13_days_nor_a_jump_puts_data_at_risk_or_makes_drives_
         assert not reasons()
         clock.set(365)
         assert not reasons()
+        for days in (-365, 700):
+            clock.set(days)
+            wait_for_lead(cluster, days - 13)
+        assert objstore("down", cluster.directory.root)[0] == 0
 
 
 @pytest.mark.long
