@@ -6,6 +6,7 @@ A partition that arrives without a move is otherwise an added replica, which has
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from objstore.ring.model import Device
@@ -19,3 +20,8 @@ def is_heir(device: Device) -> bool:
 
 def as_heir(device: Device) -> Device:
     return device if is_heir(device) else replace(device, meta=f"{device.meta} {HEIR}".lstrip())
+
+
+def as_heirs(devices: Iterable[Device | None]) -> list[Device | None]:
+    """Marks all drives of a ring, because any of them may receive the replicas of one that is removed."""
+    return [device and as_heir(device) for device in devices]

@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.cluster.health import availability
 from objstore.cluster.status import late_probes
 from objstore.consistency.sync_state import mark_stale
@@ -117,6 +118,7 @@ def test_drives_that_refuse_uploads_above_their_reserve_are_an_outage(tmp_path):
         assert objstore("drive", "add", cluster.directory.root, "n1", new, "--yes")[0] == 0
         code, text = status(cluster)
         assert code == 1 and "Fix: Wait. Data is moving" in text and "drive add" not in text, text
+        assert "when step 1 has been copied" in text
 
 
 @pytest.mark.long
@@ -145,6 +147,32 @@ def test_a_replaced_drive_with_the_only_replicas_is_a_loss_until_it_is_accepted(
         assert objstore("check", root, "--accept-loss", "--yes")[0] == 0
         until(lambda: status(cluster)[0] != 1, "the loss is accepted")
         assert statuses() == {200, 404}
+
+
+@pytest.mark.long
+def test_a_drive_that_is_removed_from_the_rings_by_hand_is_a_loss_too(tmp_path):
+    def statuses():
+        return {cluster.request("GET", f"/box/{number}")[0] for number in range(40)}
+
+    points = [tmp_path / name for name in "abc"]
+    for point in points:
+        point.mkdir()
+    with Cluster(tmp_path / "cluster", nodes=1, replicas=1, options=["--drives", *points]) as cluster:
+        root, builder = cluster.directory.root, str(cluster.directory.etc / "object.builder")
+        assert cluster.request("PUT", "/box")[0] == 201
+        for number in range(40):
+            assert cluster.request("PUT", f"/box/{number}", b"x")[0] == 201
+        until(lambda: len(list(root.glob("cache/*/votes-*-objects"))) == 3, "the node has records of all drives")
+        cluster.stop()
+        for each in (points[0] / "objstore-data").iterdir():
+            if each.name.startswith(("objects", "packed")):  # The databases stay in their rings.
+                shutil.rmtree(each)
+        assert ring_builder([builder, "remove", "d0"]) == 0
+        ring_builder([builder, "rebalance"])
+        cluster.start()
+        assert 404 not in statuses()
+        until(lambda: "unknown number of" in status(cluster)[1], "the loss is reported")
+        assert statuses() == {200, 503}
 
 
 @pytest.mark.long

@@ -13,6 +13,7 @@ from objstore.cli.ring_builder.views import device_dicts, device_table, device_t
 from objstore.ring.builder.device_search import DeviceSearch, matching_devices, parsed_search
 from objstore.ring.builder.new_device import NewDevice, normal_host, parsed_device, parsed_info
 from objstore.ring.builder.state import RingBuilder
+from objstore.ring.heirs import as_heirs
 from objstore.ring.model import Device
 
 Value = TypeVar("Value")
@@ -144,6 +145,9 @@ def remove(session: RingBuilderSession) -> int:
     builder = session.files.load()
     devices = _found(session, builder, _searches(session, session.arguments.searches))
     _confirm(session, devices, "remove")
+    counts = builder.part_counts()
+    if session.files.is_of_cluster and any(counts[device.id] for device in devices):
+        builder.devices[:] = as_heirs(builder.devices)
     for device in devices:
         builder.remove_device(device.id)
         session.say(f"{device_text(device)} is marked for removal and will be removed at the next rebalance")

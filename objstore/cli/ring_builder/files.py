@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore.cluster.directory import ClusterDirectory
 from objstore.ring.builder.file import load_builder, save_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import RingFileError, load, save
@@ -40,6 +41,12 @@ class RingFiles:
             return cls(path.with_name(path.name.removesuffix(_RING_SUFFIX) + _BUILDER_SUFFIX), path, fs, clock)
         ring = path.with_name(path.name.removesuffix(_BUILDER_SUFFIX) + _RING_SUFFIX)
         return cls(path, ring, fs, clock)
+
+    @property
+    def is_of_cluster(self) -> bool:
+        """Whether the files belong to a cluster directory."""
+        folder = self.builder.resolve().parent
+        return presence.exists(conf := ClusterDirectory(folder.parent).swift_conf) and conf.parent == folder
 
     @contextmanager
     def locked(self) -> Iterator[None]:

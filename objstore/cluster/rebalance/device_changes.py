@@ -24,7 +24,7 @@ from objstore.core.policy import Policies
 from objstore.ring.builder.new_device import NewDevice, normal_host
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.groups import group_of, meta_of
-from objstore.ring.heirs import as_heir
+from objstore.ring.heirs import as_heir, as_heirs
 from objstore.ring.model import Device, Move
 
 
@@ -204,7 +204,7 @@ def _remove(
         waiting = builder.waiting_count(now_s, {device.id for device in found})
         if waiting:
             notes.append(f"{ring} ring: {waiting} of the affected partitions have a replica that may still be moving")
-        builder.devices[:] = [device and as_heir(device) for device in builder.devices]
+        builder.devices[:] = as_heirs(builder.devices)
     else:
         what = f"{change.node.name}/{change.drive}" if isinstance(change, RemoveDrive) else change.node.name
         _refuse_not_empty(builder, ring, change, found, what)

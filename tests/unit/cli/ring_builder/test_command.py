@@ -11,6 +11,7 @@ from objstore.cli.ring_builder.command import main
 from objstore.cli.ring_builder.parser import EXAMPLES
 from objstore.ring.builder.file import load_builder, save_builder
 from objstore.ring.formats.ring_file import load
+from objstore.ring.heirs import is_heir
 
 
 class Tool:
@@ -427,3 +428,19 @@ def test_a_reader_that_leaves_early_is_no_error(ring):
     process.stdout.close()
     _, complaint = process.communicate(timeout=60)
     assert (process.returncode, complaint) == (0, b"")
+
+
+@pytest.mark.parametrize(
+    ("is_of_cluster", "is_drained", "inherits"), [(True, False, True), (True, True, False), (False, False, False)]
+)
+def test_a_drive_that_leaves_a_cluster_with_its_partitions_counts_as_lost(ring, is_of_cluster, is_drained, inherits):
+    if is_of_cluster:
+        (etc := ring.path.with_name("etc")).mkdir()
+        (etc / "swift.conf").touch()
+        ring.path, ring.ring = ring.path.rename(etc / ring.path.name), etc / ring.ring.name
+    if is_drained:
+        assert ring("set_weight", "d0", 0) == ring("pretend_min_part_hours_passed") == 0
+        ring("rebalance")
+    assert ring("remove", "d0") == 0
+    ring("rebalance")
+    assert [is_heir(device) for device in filter(None, load(ring.ring).devices)] == [inherits] * 3
