@@ -10,6 +10,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.time_record import TimeRecord
 from tests.s3.client import Client
 from tests.s3.signing import Signer
+from tests.s3.uploads import Upload
 from tests.support import lifecycle
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.machines import Machines
@@ -108,7 +109,10 @@ def test_a_jump_ahead_takes_effect_only_when_it_is_confirmed(store):
 
 def test_no_deadline_counts_from_a_clock_that_is_ahead_and_later_writes_replace_misdated_ones(store):
     store.fill()
+    upload = Upload(store.s3, "/locked/parts")
+    upload.put(1, b"6")
     store.clock.set(365)
+    assert b"objstore confirm-time" in upload.complete().body
     refused = store.s3.put("/locked/new", b"5")
     assert refused.status == 503 and b"objstore confirm-time" in refused.body
     login = store.cluster.raw_request("GET", "/auth/v1.0", headers={"X-Storage-User": USER, "X-Storage-Pass": KEY})
@@ -120,7 +124,8 @@ def test_no_deadline_counts_from_a_clock_that_is_ahead_and_later_writes_replace_
     assert {store.s3.put(path, b"misdated").status for path in paths} == {200}
 
     store.clock.set(0)
-    assert store.s3.put("/locked/new", b"5").status == 200
+    assert store.s3.put("/locked/new", b"5").status == upload.complete().status == 200
+    assert store.s3.get("/locked/parts").body == b"6"
     for bucket in ("logs", "bin"):
         assert store.s3.put(f"/{bucket}/replaced", b"later").status == 200
         assert store.s3.delete(f"/{bucket}/deleted").status == 204

@@ -67,13 +67,18 @@ def copy(drive, clock):
     shutil.copytree(drive.rename(drive.with_name("original")), drive)
 
 
+def switch_off_and_forget(drive, clock):
+    drive.with_name("votes-d1-objects").unlink()
+    clock.advance(8 * 86400)
+
+
 @pytest.mark.parametrize(
     ("event", "is_held"),
     [
         (empty, False),
         (lambda drive, clock: mark_stale(Fs(), drive), False),
         (copy, True),
-        (lambda drive, clock: clock.advance(8 * 86400), True),
+        (switch_off_and_forget, True),
         (lambda drive, clock: (drive / "votes/objects").write_text("damaged"), True),
     ],
     ids=["emptied", "marked", "copied", "switched off", "damaged state"],
