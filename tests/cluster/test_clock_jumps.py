@@ -10,6 +10,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.time_record import TimeRecord
 from tests.s3.client import Client
 from tests.s3.signing import Signer
+from tests.s3.uploads import Upload
 from tests.support import lifecycle
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.machines import Machines
@@ -104,6 +105,70 @@ def test_a_jump_ahead_takes_effect_only_when_it_is_confirmed(store):
     code, output, _ = objstore("confirm-time", store.cluster.directory.root)
     assert (code, output) == (0, "confirmed the clock, which was 365 days ahead of the last confirmed time\n")
     store.assert_ended()
+
+
+def test_no_deadline_counts_from_a_clock_that_is_ahead_and_later_writes_replace_misdated_ones(store):
+    store.fill()
+    upload = Upload(store.s3, "/locked/parts")
+    upload.put(1, b"6")
+    store.clock.set(365)
+    assert b"objstore confirm-time" in upload.complete().body
+    refused = store.s3.put("/locked/new", b"5")
+    assert refused.status == 503 and b"objstore confirm-time" in refused.body
+    login = store.cluster.raw_request("GET", "/auth/v1.0", headers={"X-Storage-User": USER, "X-Storage-Pass": KEY})
+    expiring = {"X-Auth-Token": login[1]["x-auth-token"], "X-Delete-After": "60"}  # The earlier token has expired.
+    for method in ("PUT", "POST"):
+        status, _, body = store.cluster.raw_request(method, "/v1/AUTH_ann/logs/brief", b"", expiring)
+        assert status == 503 and b"objstore confirm-time" in body
+    paths = [f"/{bucket}/{key}" for bucket in ("logs", "bin") for key in ("deleted", "replaced")]
+    assert {store.s3.put(path, b"misdated").status for path in paths} == {200}
+
+    store.clock.set(0)
+    assert store.s3.put("/locked/new", b"5").status == upload.complete().status == 200
+    assert store.s3.get("/locked/parts").body == b"6"
+    for bucket in ("logs", "bin"):
+        assert store.s3.put(f"/{bucket}/replaced", b"later").status == 200
+        assert store.s3.delete(f"/{bucket}/deleted").status == 204
+        assert store.s3.get(f"/{bucket}/replaced").body == b"later"
+        assert store.s3.get(f"/{bucket}/deleted").status == 404
+        listing = store.s3.get(f"/{bucket}").body
+        assert b"<Size>5</Size>" in listing and b"deleted" not in listing
+
+
+@pytest.mark.long
+def test_what_is_written_after_a_real_pause_keeps_its_whole_life(store):
+    """The node cannot distinguish this from a jump. By the remembered time, the object would be 60 days old."""
+    store.fill()
+    store.cluster.stop()
+    store.clock.set(60)
+    store.cluster.start()
+    store.wait_for_lead(60)
+    assert store.s3.put("/logs/ruled-later", b"5").status == 200
+    assert objstore("confirm-time", store.cluster.directory.root)[0] == 0
+    store.assert_ended()
+    assert store.s3.get("/logs/ruled-later").status == 200
+
+
+@pytest.mark.long
+def test_neither_a_stop_of_13_days_nor_a_jump_puts_data_at_risk_or_makes_drives_stale(tmp_path):
+    def reasons():
+        report = json.loads(cluster.objstore("status", cluster.directory.root, "--json")[1])
+        return {each["what"] for each in report["reasons"]} & {"replication", "votes"}
+
+    clock = WallClock(tmp_path / "offset")
+    with Cluster(tmp_path / "c", nodes=3, replicas=3, within=clock.prefix) as cluster:
+        assert cluster.request("PUT", "/c")[0] == cluster.request("PUT", "/c/o", b"1")[0] == 201
+        until(lambda: len(list(cluster.directory.root.glob("cache/*/votes-*"))) >= 9, "the drives are tracked")
+        cluster.stop()
+        clock.set(13)
+        cluster.start()
+        assert not reasons()
+        clock.set(365)
+        assert not reasons()
+        for days in (-365, 700):
+            clock.set(days)
+            wait_for_lead(cluster, days - 13)
+        assert objstore("down", cluster.directory.root)[0] == 0
 
 
 @pytest.mark.long
