@@ -162,15 +162,16 @@ class DirectedRace:
             world.network.block((self._fast if is_cut_off else self._slow).name, node.processes["object"].name)
         with patch.object(object_write, "timestamp_of", return_value=SystemClock().now()):
             assert self._send(self._slow, "PUT", key, b"loser").status == 503
-            self._must(self._send(self._fast, "PUT", key, b"winner"))
+            etag = self._must(self._send(self._fast, "PUT", key, b"winner")).headers["etag"]
         for proxy in world.proxies:
             world.network.cut(proxy.process)
         world.network.heal()
         eventlet.sleep(_ERRORS_FORGOTTEN_S)
-        for _ in range(2):
+        for _ in range(3):
             bodies = {self._must(self._send(self._fast, "GET", key)).body for _ in range(12)}
-            if bodies != {b"winner"}:
-                yield f"{key}: reads have returned {sorted(bodies)}"
+            etags = {self._must(self._send(self._fast, "HEAD", key)).headers["etag"] for _ in range(12)}
+            if (bodies, etags) != ({b"winner"}, {etag}):
+                yield f"{key}: reads have returned {sorted(bodies)} and the ETags {sorted(etags)}"
             self._run_daemons("object-replicator")
 
     def _run_daemons(self, name: str) -> None:

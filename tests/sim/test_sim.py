@@ -241,8 +241,9 @@ def test_a_request_that_is_overtaken_keeps_the_order(mix, options):
 
 
 @pytest.mark.long
-def test_reads_never_return_the_loser_of_two_puts_with_one_timestamp():
-    seeds_pass(1, 3, "--mix", "equal-timestamps")
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2")], ids=["replicas", "fragments"])
+def test_reads_never_return_the_loser_of_two_puts_with_one_timestamp(options):
+    seeds_pass(1, 3, "--mix", "equal-timestamps", *options)
 
 
 @pytest.mark.long

@@ -360,7 +360,7 @@ def _has_quorum(attempt: WriteAttempt, written: ReplicatedWrite) -> bool:
 
 
 def _needs_repeating(attempt: WriteAttempt, written: ReplicatedWrite) -> bool:
-    """Returns whether a replica has another write under the attempt's id. Fragments differ in their metadata."""
+    """Returns whether a replica has another write under the attempt's id. For fragments, see ties.py."""
     return not written.fragment_quorum and any(_is_rival(reply, attempt.stamp) for reply in written.replies)
 
 

@@ -3,6 +3,10 @@
 A primary that has the other write refuses this one, and the usual rules for conflicts apply. But a primary that does
 not respond may have it too. Reads and replication compare only timestamps, so they would never notice the difference.
 A PUT that has missed a primary is therefore stored again with an offset, unless it already has a random one.
+With erasure coding, a primary that has refused its fragment counts as missed, because it gets no commit.
+
+A random offset for every PUT would make this unnecessary only for plain objects. The id of a version has no offset, so
+a failed write with the greater one would replace the acknowledged version.
 """
 
 from __future__ import annotations
@@ -25,10 +29,7 @@ class TieBreaker:
         self.absent: set[int] = set()
 
     def distinct(self, place: RingLocation, stamp: Timestamp) -> Timestamp:
-        """Returns the timestamp for a plain object's PUT. It has a random offset if a primary will probably miss it.
-
-        A new version must not have one, because a loser with a greater offset would replace the acknowledged version.
-        """
+        """Returns the timestamp for a plain object's PUT, with a random offset if a primary will probably miss it."""
         if self.absent.isdisjoint([node.id for node in place.members]):
             return stamp
         return Timestamp(stamp.ticks, randrange(_FIRST_OFFSET, JITTER_OFFSETS // 2))
@@ -36,7 +37,7 @@ class TieBreaker:
     def needs_repeating(self, place: RingLocation, sent: Sent) -> bool:
         """Notes which primaries have responded to a PUT, and returns whether it may have an unnoticed rival."""
         write = sent.write
-        if write.fragment_quorum or (not self.absent and write.quorum.success_count == write.replicas.count):
+        if not self.absent and write.quorum.success_count == write.replicas.count:
             return False
         responded = {reply.device for reply in write.replies}
         missing = {node.id for node in place.members} - responded
