@@ -12,6 +12,7 @@ import logging
 import os
 from collections.abc import Callable, Sequence
 
+from objstore.container.report_state import is_deletion_undecided
 from objstore.core.http.headers import title
 from objstore.core.names import BackendPath, quoted, text_of
 from objstore.db.container.broker import ContainerStat
@@ -38,8 +39,7 @@ Send = Callable[[UpdateTarget, str, list[tuple[str, str]], float], int]
 class AccountUpdates:
     """Sends account updates, and logs once when an account server stops accepting them. Each process has one.
 
-    is_strong: The cluster has strong consistency. A deleted container that new rows have revived is then left to the
-    updater (report_state.py).
+    is_strong: The cluster has strong consistency. An undecided deletion is then left to the updater (report_state.py).
     """
 
     def __init__(
@@ -61,8 +61,10 @@ class AccountUpdates:
     def send(
         self, request: Request, path: BackendPath, nodes: Sequence[UpdateTarget], info: ContainerStat
     ) -> list[int | None]:
-        """Calls report() with the headers of the request that caused the update."""
-        return self.report(nodes, path, info, _request_headers(request))
+        """Works like report() for the update that a request has asked for, which includes any deletion of its own."""
+        if self._is_strong and info.is_revived:
+            return [None] * len(nodes)
+        return self._report_to_all(nodes, path, info, _request_headers(request))
 
     def report(
         self,
@@ -72,8 +74,17 @@ class AccountUpdates:
         more_headers: Sequence[tuple[str, str]],
     ) -> list[int | None]:
         """Returns the status from each account server, or None for one that did not respond or was skipped."""
-        if self._is_strong and info.is_revived:
+        if self._is_strong and is_deletion_undecided(info):
             return [None] * len(nodes)
+        return self._report_to_all(nodes, path, info, more_headers)
+
+    def _report_to_all(
+        self,
+        nodes: Sequence[UpdateTarget],
+        path: BackendPath,
+        info: ContainerStat,
+        more_headers: Sequence[tuple[str, str]],
+    ) -> list[int | None]:
         headers = [(title(name), value) for name, value in update_of(info).headers().items()]
         headers += [("User-Agent", f"container-server {os.getpid()}"), *more_headers]
         name = f"/{path.account}/{path.container}"

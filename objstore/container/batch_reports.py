@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from objstore.container.account_update import update_of
-from objstore.container.report_state import IN_DOUBT, is_in_doubt, needs_report
+from objstore.container.report_state import IN_DOUBT, is_deletion_undecided, is_in_doubt, needs_report
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.db.container.broker import ContainerBroker, ContainerStat
@@ -60,8 +60,8 @@ class BatchReports:
         """Returns the containers that all replicas of their account have acknowledged, and records that in them."""
         by_account: dict[str, list[Report]] = {}
         for broker, info in reports:
-            # Shards and deleted containers with rows have rules of their own.
-            is_plain = is_root(info) and not (info.delete_timestamp > info.put_timestamp and info.object_count)
+            # Shards, undecided deletions and deleted containers with rows have rules of their own.
+            is_plain = is_root(info) and not (is_deletion_undecided(info) or (info.was_deleted and info.object_count))
             if is_plain and self._is_in_place(broker, info):
                 by_account.setdefault(info.account, []).append((broker, info))
         return {broker for account, some in by_account.items() if len(some) > 1 for broker in self._send(account, some)}

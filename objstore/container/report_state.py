@@ -9,9 +9,9 @@ A report that only some replicas may have stored sets the columns to IN_DOUBT. I
 container's counts returned to those values, no report would be due, and those replicas would keep the wrong counts
 forever. See doc/formats/databases.md.
 
-With strong consistency, an object that arrives in a deleted container is rolled back
-(proxy/consistency/container_deletion.py). Its count would put the container into the account's listing meanwhile, so it
-is reported only if the object remains.
+With strong consistency, a deletion can be undone until its proxy has confirmed it, and an object that arrives meanwhile
+is rolled back (proxy/consistency/container_deletion.py). Only the updater reports such a container, once its proxy has
+had time to finish.
 """
 
 from __future__ import annotations
@@ -21,6 +21,8 @@ from typing import NamedTuple
 from objstore.consistency.quorum import majority
 from objstore.db.container.acknowledged import NEVER
 from objstore.db.container.broker import ContainerStat
+from objstore.db.container.shards import is_root
+from objstore.wire.container_change import is_confirmed
 
 
 class ReportState(NamedTuple):
@@ -51,6 +53,11 @@ def needs_report(info: ContainerStat) -> bool:
 
 def is_in_doubt(info: ContainerStat) -> bool:
     return reported(info) == IN_DOUBT
+
+
+def is_deletion_undecided(info: ContainerStat) -> bool:
+    """Returns whether a container has a deletion that may not last. The deletion of a shard is never confirmed."""
+    return info.is_revived or (info.was_deleted and not is_confirmed(info.delete_timestamp) and is_root(info))
 
 
 def is_acknowledged_by_all(successes: int, replicas: int) -> bool:

@@ -9,8 +9,8 @@ associative and idempotent, provided that equal timestamps otherwise mean equal 
 greater mark (core.timestamp.mark_of).
 
 A container's row in its account is the container's latest report. Timestamps only increase, and the counts are those of
-the report that arrived last. However, counts from a replica that has missed the container's deletion do not revive the
-container.
+the report that arrived last. However, a report that precedes the container's deletion neither revives the container nor
+changes one that has been created since.
 
 See doc/formats/databases.md and doc/formats/names.md.
 """
@@ -89,8 +89,8 @@ def merge_objects(rows: Iterable[ObjectRow]) -> dict[tuple[str, int], ObjectRow]
 def merge_container(stored: ContainerRow | None, incoming: ContainerRow) -> ContainerRow:
     """Returns the row to store. There is always one, even if nothing has changed."""
     old = stored or ContainerRow(incoming.name, "0", "0", 0, 0, 0, 0)
-    if old.deleted and _newest(incoming.put_timestamp, incoming.delete_timestamp) < (old.delete_timestamp or "0"):
-        incoming = incoming._replace(object_count=None, bytes_used=None)
+    if _is_outdated(incoming, old):
+        incoming = incoming._replace(object_count=None, bytes_used=None, storage_policy_index=None)
     put = _newest(old.put_timestamp, incoming.put_timestamp)
     delete = _newest(old.delete_timestamp, incoming.delete_timestamp)
     object_count = old.object_count if incoming.object_count is None else incoming.object_count
@@ -110,6 +110,14 @@ def merge_container(stored: ContainerRow | None, incoming: ContainerRow) -> Cont
 def is_container_deleted(put_timestamp: str, delete_timestamp: str, object_count: int | None) -> bool:
     """Returns whether a container with these values is deleted. Timestamps are compared as text, as on disk."""
     return delete_timestamp > put_timestamp and not object_count
+
+
+def _is_outdated(incoming: ContainerRow, stored: ContainerRow) -> bool:
+    """Returns whether a report has missed the deletion of a container, or its creation after that deletion."""
+    latest, deleted_at = _newest(incoming.put_timestamp, incoming.delete_timestamp), stored.delete_timestamp or "0"
+    if (stored.put_timestamp or "0") > deleted_at != "0":
+        return latest <= deleted_at
+    return bool(stored.deleted) and latest < deleted_at
 
 
 def _merge_parts(stored: ObjectRow, incoming: ObjectRow) -> ObjectRow | None:

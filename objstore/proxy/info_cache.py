@@ -54,7 +54,7 @@ from objstore.proxy.shards.routing import routes_of
 from objstore.proxy.shards.seals import SealStep, for_listed_databases
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import jittered_timestamp_after
-from objstore.proxy.write.update_targets import plan_without_targets
+from objstore.proxy.write.update_targets import plan_without_targets, target_headers
 from objstore.runtime import green
 from objstore.wire import account_info, container_info
 from objstore.wire.account_update import AccountUpdate
@@ -63,6 +63,7 @@ from objstore.wire.container_change import ABANDONED_S
 from objstore.wire.incomplete import LACKS_ROWS, NEEDS_NO_ROWS
 from objstore.wire.object_read import CHANGED
 from objstore.wire.request import DAMAGED, RESERVED_TOO, of_policy
+from objstore.wire.update_targets import ACCOUNT
 
 MACHINE_LIFE_S = 5.0
 """A change made through another node is seen within this time."""
@@ -410,8 +411,11 @@ class InfoCache:
             return ContainerInfo(HTTPStatus.SERVICE_UNAVAILABLE)
         stamp = jittered_timestamp_after(deleted_at, now)
         common = [("Host", "localhost"), ("X-Timestamp", stamp.internal), *trace_headers(environ)]
+        owner, replicated = services.account_place(account), uses_replication(environ)
+        # The account may have taken the container for gone.
+        common += target_headers(ACCOUNT, owner.partition, owner.members, use_replication=replicated)
         request = BackendRequest("POST", place.path, [*common, ("Content-Length", "0")])
-        services.write(place, plan_without_targets(request), use_replication=uses_replication(environ))
+        services.write(place, plan_without_targets(request), use_replication=replicated)
         return self.container_now(environ, account, container)
 
     def _fetch_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:

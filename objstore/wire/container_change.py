@@ -19,6 +19,7 @@ Strong consistency adds:
     > X-Backend-Objstore-If-Empty: yes             with it: a container with objects stays open
     > X-Objstore-Closed-At                         DELETE: the timestamp with which its proxy has closed the container
     > X-Backend-Objstore-Final: yes                the timestamp follows all acknowledged changes and will not change
+    > X-Account-Host, …                            also in a POST that restores a deleted container with objects
 
     < PUT: 202 after a later DELETE; DELETE: 204 after a later PUT. The later change was concurrent and follows this one
     < X-Objstore-Closed-At                         the timestamp of that item, if the container is closed after a POST

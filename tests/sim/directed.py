@@ -128,14 +128,7 @@ class DirectedRace:
 
     def abandoned_put(self) -> Iterator[str]:
         """A PUT writes after its bucket's deletion, and its proxy dies before the rollback. The name is used again."""
-
-        def die(*_: object) -> None:
-            eventlet.spawn(self._slow.process.kill)
-            eventlet.sleep(1)
-
-        with patch.object(ContainerDeletions, "doubt", die):
-            delete = _at(0, lambda: self._must(self._send(self._fast, "DELETE", _BUCKET)))
-            assert self._send(self._slow, "PUT", _KEY, b"late", stall=delete) is None
+        self._put_and_die(lambda: self._must(self._send(self._fast, "DELETE", _BUCKET)))
         for _ in range(4):
             if (created := self._send(self._fast, "PUT", _BUCKET)).status != 503:
                 break
@@ -144,6 +137,69 @@ class DirectedRace:
         self._must(created)
         if self._send(self._fast, "GET", _KEY).status != 404 or b"<Key>" in self._send(self._fast, "GET", _BUCKET).body:
             yield "the new bucket has an object of the deleted one"
+
+    def _put_and_die(self, before_write: Callable[[], object]) -> None:
+        """Sends a PUT whose proxy dies when the object and its row are stored."""
+        is_stored = eventlet.event.Event()
+        with patch.object(ContainerDeletions, "doubt", lambda *_: is_stored.send() or eventlet.sleep(1)):
+            put = eventlet.spawn(self._send, self._slow, "PUT", _KEY, b"late", stall=_at(0, before_write))
+            is_stored.wait()
+            self._slow.process.kill()
+            assert put.wait() is None
+
+    def undone_deletion(self) -> Iterator[str]:
+        """One replica lacks the row of a late PUT, and applies a DELETE that the others refuse. It is then reported."""
+        world, send, ring = self._world, ContainerWrites.send, self._world.ring("container")
+        home = ring.primaries(ring.partition(world.secrets.digest("AUTH_main", _BUCKET[1:])))[0].device.ip
+        lone = next(node for node in world.nodes if node.ip == home)
+        is_checked, has_stopped, has_row, is_sent, is_reported = (eventlet.event.Event() for _ in range(5))
+
+        def stalling(writes: ContainerWrites, request: Request, method: str, *more: Any) -> ReplicatedWrite:
+            if method != "DELETE" or is_checked.ready():
+                return send(writes, request, method, *more)
+            is_checked.send()
+            has_row.wait()
+            is_sent.send(written := send(writes, request, method, *more))
+            is_reported.wait()
+            return written
+
+        with patch.object(ContainerWrites, "send", stalling):
+            put = eventlet.spawn(self._put_and_die, has_stopped.wait)
+            eventlet.sleep(0.5)
+            deletion = eventlet.spawn(self._send, self._fast, "DELETE", _BUCKET)
+            is_checked.wait()
+            lone.stop_server("container")
+            has_stopped.send()
+            put.wait()
+            lone.restart_server("container")
+            has_row.send()
+            is_sent.wait()
+            for _ in range(2):  # The first pass leaves the report to the server.
+                lone.run_pass("container-updater")
+            was_listed = self._is_listed()
+            is_reported.send()
+            status = deletion.wait().status
+        if (status, was_listed, self._is_listed()) != (409, True, True):
+            yield f"the DELETE got {status}, and ListBuckets said {was_listed} during it and {self._is_listed()} later"
+
+    def unconfirmed_deletion(self) -> Iterator[str]:
+        """A DELETE fails before its confirmation, and is reported. A late PUT then brings the bucket back."""
+
+        def delete() -> None:
+            with patch.object(ContainerDeletions, "_confirm", return_value=False):
+                assert self._send(self._fast, "DELETE", _BUCKET).status == 503
+            for _ in range(2):
+                self._run_daemons("container-updater")
+            eventlet.sleep(ABANDONED_S + 1)
+            self._run_daemons("container-updater")
+            listed.append(self._is_listed())
+
+        listed: list[bool] = []
+        self._put_and_die(delete)
+        if listed != [False]:
+            yield "the updater has not reported the deletion"
+        if (exists := self._send(self._fast, "HEAD", _BUCKET).status == 200) != self._is_listed():
+            yield f"HeadBucket said {exists}, and ListBuckets did not"
 
     def equal_timestamps(self) -> Iterator[str]:
         """On the two sides of a partition, two PUTs get one timestamp. All reads must return the same one."""
@@ -209,5 +265,7 @@ RACES: dict[str, Callable[[DirectedRace], Iterator[str]]] = {
     "posted-put": DirectedRace.posted_put,
     "stalled-deletion": DirectedRace.stalled_deletion,
     "abandoned-put": DirectedRace.abandoned_put,
+    "undone-deletion": DirectedRace.undone_deletion,
+    "unconfirmed-deletion": DirectedRace.unconfirmed_deletion,
     "equal-timestamps": DirectedRace.equal_timestamps,
 }

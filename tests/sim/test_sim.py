@@ -84,7 +84,10 @@ FOUND = {
 """The seeds that found a bug with LIKE_SWIFT, and the bug that each found."""
 
 
-DIRECTED_RACES = ("two-completions", "overtaken-put", "posted-put", "stalled-deletion", "abandoned-put")
+DIRECTED_RACES = (
+    "two-completions", "overtaken-put", "posted-put", "stalled-deletion", "abandoned-put", "undone-deletion",
+    "unconfirmed-deletion",
+)  # fmt: skip
 READS = ("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "databases-lost", "objects-lost", "2")
 """The faults under which no response may miss an acknowledged write."""
 PROMISE_CAUGHT_BY = {

@@ -76,6 +76,8 @@ def post(service: ContainerService, request: Request) -> Response:
     if before.is_deleted:
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
     broker.update_sync_link()
+    if before.is_revived and (nodes := account_nodes(request)):
+        service.report_to_account(request, path, nodes, broker, broker.info())
     if MOVE_HEADER in items:
         service.note_change(path, broker)  # The account must learn of a new policy.
     return plain(HTTPStatus.NO_CONTENT, headers=newer_timestamp_headers(timestamp, before, items))

@@ -112,5 +112,11 @@ def test_counts_of_a_replica_that_is_behind_do_not_bring_a_deleted_container_bac
     assert (merged.deleted, merged.object_count, merged.bytes_used) == ((0, 3, 30) if is_listed else (1, 0, 0))
 
 
+def test_a_late_report_of_a_deleted_container_does_not_change_its_successor():
+    stored = ContainerRow("c", T(6), T(5), 1, 10, 0, 2)
+    assert merge_container(stored, ContainerRow("c", T(1), "0", 3, 30, 0, 0)) == stored
+    assert merge_container(stored, ContainerRow("c", T(1), T(5), 0, 0, 1, 0)) == stored
+
+
 def test_never_deleted_sorts_below_every_timestamp():
     assert merge_container(None, ContainerRow("c", T(1), "0", 0, 0, 0, 0)).deleted == 0

@@ -36,6 +36,7 @@ from objstore.container.report_state import (
     IN_DOUBT,
     is_acknowledged_by_all,
     is_acknowledged_by_majority,
+    is_deletion_undecided,
     is_in_doubt,
     needs_report,
 )
@@ -316,7 +317,7 @@ class ContainerUpdater:
             return {"no_changes": 1}
         if (
             self.is_strong
-            and info.is_revived
+            and is_deletion_undecided(info)
             and not broker.database.read_in_thread(_is_abandoned, job.location, now_s)
         ):
             return {"suppressed": 1}
@@ -413,7 +414,7 @@ def _last_report(job: ReportContainer) -> bytes:
 
 
 def _is_abandoned(location: Location, now_s: float) -> bool:
-    """Returns whether a database has been unchanged for so long that none of its rows will be rolled back."""
+    """Returns whether a database has been unchanged for so long that no proxy is still changing it."""
     found = file_signature(location)
     return found is not None and abs(now_s - found.newest_ns / 1e9) >= ABANDONED_S
 
