@@ -59,10 +59,6 @@ class ReadQuorum:
         self._copies[primary] = times
         self._in_sync = self._copies.keys() & voters
 
-    def brought(self, holder: int, primary: int) -> None:
-        """Records that `primary` has received everything that `holder` has."""
-        self._copies[primary] = self._copies[primary].joined(self._copies[holder])
-
     def lose(self, primary: int) -> None:
         """Forgets the response of a primary that has since failed."""
         self._copies.pop(primary, None)

@@ -12,6 +12,9 @@ primary to others. The proxy therefore tells the primaries to stop propagating t
     stored    rejected  not sent    The first two must confirm: one has not received the write by repair, and the
                                     other has not pushed it to the third.
 
+A replicator leaves no note of what it has pushed, so only the receiver knows of it. The proxy therefore also waits
+briefly for a primary that could complete a majority.
+
 A drive that a server lists as a primary, but this proxy's ring does not, counts as a primary that has not responded. It
 may have received the write as a handoff.
 
@@ -21,6 +24,7 @@ write if either of them may.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence, Set
 
 from objstore.consistency.quorum import fragment_read_quorum, majority
@@ -29,6 +33,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.services import RingLocation, Services
+from objstore.runtime import green
 from objstore.wire.consistency.promise import PROMISE, WritePropagation, abort_headers, plain_headers
 from objstore.wire.consistency.times import PRIMARIES, devices_in
 
@@ -78,19 +83,24 @@ def abort_write(
     calls = services.primary_calls(place, BackendRequest(PROMISE, place.path, request_headers), use_replication)
     responses: dict[int, WritePropagation] = {}
     responded: set[int] = set()
+    is_aborted, until_s = False, math.inf
     try:
         calls.send_all(calls.request)
-        while calls.active:
-            for node, head in calls.wait_for_heads():
+        while calls.active and green.monotonic() < until_s:
+            for node, head in calls.wait_for_heads(until_s):
                 # A server that does not support the request does not perform read repair either.
                 if is_success(head.status) or head.status == HTTPStatus.METHOD_NOT_ALLOWED:
                     responses[node.id] = WritePropagation.of(head.headers)
                     responded.add(node.index or 0)
                     primaries.update(devices_in(head.headers.get(PRIMARIES)))
             reached = possible_replicas(primaries, holders | (handoffs & primaries), responses)
-            if calls.seats.is_majority(responded) and seat_count(reached) < needed:
-                return True
-        return False
+            is_aborted = calls.seats.is_majority(responded) and seat_count(reached) < needed
+            if is_aborted:
+                awaited = {each.node.id for each in calls.active if not services.faults.is_silent(each.node)}
+                if seat_count(reached | awaited) < needed:
+                    break
+                until_s = min(until_s, green.monotonic() + place.settings.post_quorum_timeout)
+        return is_aborted
     finally:
         calls.close()
 

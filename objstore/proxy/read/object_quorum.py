@@ -28,11 +28,8 @@ from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.object_read import CHANGED, WRITTEN
 
-_ROUNDS_AT_MOST = 16
+_ROUNDS_AT_MOST = 40
 """Bounds the read of an object that is written continuously, so that each round finds a newer version."""
-_REPAIRS_MAX = 4
-"""How often replicas are repaired and queried again. Under continuous writes they never agree, and the read then
-accepts a version that a majority has reached or passed."""
 _FAILURES_MAX = 2
 _IN_FLIGHT_S = 60.0
 """How long after its timestamp a write can still be aborted, with an allowance for clock skew."""
@@ -81,7 +78,7 @@ class ObjectQuorumRead:
         self._is_thorough = is_thorough
         self._quorum = ReadQuorum(calls.seats.count, calls.seats.shared)
         self._in_sync = InSyncReplicas(calls.seats)
-        self._repair_count = self._failures = 0
+        self._failures = 0
         self._full: BackendExchange | None = None
         self.winner: BackendExchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
@@ -166,7 +163,7 @@ class ObjectQuorumRead:
     def _is_acceptable(self, holders: tuple[int, ...]) -> bool:
         """Returns whether the version on these members may be returned without further repair."""
         quorum = self._quorum
-        if quorum.is_majority(holders) or self._repair_count >= _REPAIRS_MAX or quorum.spread() is None:
+        if quorum.is_majority(holders) or quorum.spread() is None:
             return True
         return self._failures > 0 and not self._may_be_aborted(holders[0])
 
@@ -241,14 +238,10 @@ class ObjectQuorumRead:
         if push.holder in calls.damaged:
             return self._repair()
         calls.damaged.difference_update(repaired)
-        self._repair_count += bool(repaired)
         self._failures += not repaired
         for primary in push.lacking:
-            if primary in repaired and self._repair_count > _REPAIRS_MAX:
-                self._quorum.brought(push.holder, primary)
-            else:
-                self._lose(primary)
-                calls.send(calls.nodes[primary], calls.how_new)
+            self._lose(primary)
+            calls.send(calls.nodes[primary], calls.how_new)
             self._drop_full_of(primary)
         return True
 

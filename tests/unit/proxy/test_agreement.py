@@ -109,7 +109,8 @@ def levelled(agreement):
         if spread is None:
             return ()
         for primary in spread.lacking:
-            agreement.brought(spread.holder, primary)
+            repaired = agreement.copy_of(primary).joined(agreement.copy_of(spread.holder))
+            agreement.record(primary, repaired, agreement._in_sync)
     raise AssertionError("it does not end")
 
 

@@ -8,6 +8,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.object.handlers import times
 from objstore.object_access.order import Committing
 from objstore.proxy.read import object_quorum
+from objstore.proxy.read.primary_calls import PrimaryCalls
 from tests.support.http import wait_until
 from tests.support.storage_nodes import FILES, PATIENT, STRONG, Away, StorageNodes
 
@@ -178,23 +179,10 @@ def test_the_link_of_a_slow_upload_is_not_returned_from_one_replica(nodes, proxy
     assert proxy.get(PATH).status == 503
 
 
-@pytest.mark.long
-def test_after_the_last_read_repair_the_version_of_a_majority_is_returned(proxy, three_differ, monkeypatch):
-    monkeypatch.setattr(object_quorum, "_REPAIRS_MAX", 0)
-    assert proxy.get(PATH).body == b"never acknowledged"
-
-
-@pytest.mark.long
-def test_after_the_last_read_repair_the_repaired_replica_is_not_queried_again(
-    nodes, unanswered, primaries, monkeypatch
-):
-    monkeypatch.setattr(object_quorum, "_REPAIRS_MAX", 0)
-    stop(nodes, primaries[1])
-    proxy = nodes.proxy()
-    ask_in_ring_order(proxy, monkeypatch)
-    how_new, asked = times.times_response, []
-    monkeypatch.setattr(times, "times_response", lambda *args: asked.append(args) or how_new(*args))
-    assert (proxy.get(PATH).body, len(asked)) == (b"b", 1)
+def test_a_version_that_other_writes_keep_from_a_majority_is_not_returned(proxy, three_differ, monkeypatch):
+    """Its proxy could abort it and write it again. The replicas differ after each repair, as under constant writes."""
+    monkeypatch.setattr(PrimaryCalls, "spread", lambda calls, holder, lacking: list(lacking))
+    assert proxy.get(PATH).status == 503
 
 
 @pytest.mark.long

@@ -1,0 +1,31 @@
+"""The abort of a write that a replicator has copied."""
+
+import pytest
+
+from objstore.object.consistency.aborted_writes import AbortedWrites
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.write_abort import abort_write
+from objstore.runtime import green
+from tests.support.storage_nodes import StorageNodes
+
+
+@pytest.mark.parametrize("is_copied", [False, True])
+def test_an_abort_waits_for_the_last_primary(tmp_path, monkeypatch, is_copied):
+    with StorageNodes(tmp_path, nodes=3) as nodes:
+        proxy = nodes.proxy()
+        path, services = f"{proxy.new_container()}/o", proxy.app._services
+        place, stamp = services.object_place(0, *path.split("/")[2:]), services.clock.now()
+        holder, _, last = place.primaries
+        nodes.refuses = lambda kind, node, environ: kind == "object" and node != holder.id
+        assert nodes.proxy().put(path, {"x-timestamp": stamp.internal}, body=b"a").status == 503
+
+        def delay(kind, node, environ):
+            green.sleep(0.5 if (node, environ["REQUEST_METHOD"]) == (last.id, "PROMISE") else 0)
+
+        nodes.refuses = delay
+        request = BackendRequest("HEAD", place.path, [("Host", "localhost")])
+        if is_copied:
+            monkeypatch.setattr(AbortedWrites, "may_give", lambda *_: True)  # A replicator leaves no note.
+            assert services.primary_calls(place, request, False).spread(holder.index, [last.index])
+        is_aborted = abort_write(services, place, request.headers, stamp, {holder.id}, set(), use_replication=False)
+        assert is_aborted is not is_copied
