@@ -59,6 +59,8 @@ class ContainerInfo:
     is_unused: All replicas have responded, and none has a database of this name.
     is_damaged: The status is 503, because too many replicas have lost the database.
     lacks_rows: The settings are known, but too many replicas have lost rows. The counts then mean nothing.
+    last_deletion: The time of the name's last deletion, which sorts as text.
+    is_deletion_confirmed: That deletion was not undone, so a container that exists has been created since.
     """
 
     status: int
@@ -80,6 +82,8 @@ class ContainerInfo:
     is_unused: bool = field(default=False, compare=False)
     is_damaged: bool = False
     lacks_rows: bool = False
+    last_deletion: str = field(default="", compare=False)
+    is_deletion_confirmed: bool = False
 
     def __post_init__(self) -> None:
         if self.entry_count < self.object_count:
@@ -140,14 +144,16 @@ class ContainerInfo:
         return self.has_entries or self.conversion is not None
 
     def has_replaced(self, earlier: ContainerInfo) -> bool:
-        """Returns whether this is a new container that would not show an object which is written for the earlier one.
+        """Returns whether this is a new container, to which a request that the earlier one has admitted does not apply.
 
-        A container never loses its versions, and changes its policy only by a move.
+        If the deletion was not confirmed, the settings can still show it: a container never loses its versions, and
+        changes its policy only by a move.
         """
         if self is earlier or not (self.exists and earlier.exists):
             return False
         has_other_policy = self.policy_index != earlier.policy_index and self.move is None
-        return has_other_policy or (earlier.has_versions and not self.has_versions)
+        was_deleted = self.is_deletion_confirmed and self.last_deletion > earlier.last_deletion
+        return was_deleted or has_other_policy or (earlier.has_versions and not self.has_versions)
 
     def for_key(self, name: str) -> ContainerInfo:
         """Returns the info with the format of a key, or of the entry with this name."""

@@ -36,7 +36,7 @@ from objstore.core.info import SHARDED_STATES, ContainerInfo
 from objstore.core.timestamp import ZERO, Timestamp, http_date
 from objstore.wire.account_update import AccountUpdate
 from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.container_change import POSTED
+from objstore.wire.container_change import POSTED, is_confirmed
 from objstore.wire.container_update import UNSHARDED
 from objstore.wire.header_values import count, headers_with_prefix
 from objstore.wire.incomplete import LACKS_ROWS
@@ -119,6 +119,8 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
         is_unused=UNUSED in headers,
         is_damaged=DAMAGED in headers,
         lacks_rows=LACKS_ROWS in headers,
+        last_deletion=headers.get(DELETED, "").partition("_")[0],
+        is_deletion_confirmed=is_confirmed(headers.get(DELETED, "")),
     )
 
 

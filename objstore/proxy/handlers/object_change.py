@@ -25,6 +25,7 @@ from objstore.core.format_conversion import CONVERTS
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import VERSIONS_PREFIX
+from objstore.core.policy import ERASURE_CODING
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import parse_version_name
 from objstore.http.status import HTTPStatus, is_success
@@ -209,7 +210,7 @@ class ObjectChanges:
         """Runs a conditional write. It starts again if a move has begun, because it has then compared too little."""
 
         def write_unless_moved(attempt: WriteAttempt) -> ReplicatedWrite:
-            if self.has_missed_move(change):
+            if self.has_missed_move(change) or self._has_outlasted_container(change):
                 raise Rerouted(change.policy_index)
             return write(attempt)
 
@@ -229,6 +230,12 @@ class ObjectChanges:
             return False
         info = self._records.leased(change.request.environ, *change.names[:2])
         return not only_announces(change.container.move, info.move) or info.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+
+    def _has_outlasted_container(self, change: ObjectChange) -> bool:
+        """Returns whether the container was created again. A new timestamp could then replace one of its objects."""
+        if self._records is None:
+            return False
+        return self._records.leased(change.request.environ, *change.names[:2]).has_replaced(change.container)
 
     def with_current_move(self, change: ObjectChange) -> ObjectChange:
         """Returns the change with its container's current record of a move, which a slow upload may have missed."""
@@ -252,6 +259,9 @@ class ObjectChanges:
         names = *change.names[:2], name
         return change._replace(names=names, place=self._services.object_place(change.policy_index, *names))
 
+    def in_policy(self, change: ObjectChange, index: int) -> ObjectChange:
+        return change._replace(policy_index=index, place=self._services.object_place(index, *change.names))
+
     def of_attempt(self, change: ObjectChange, stamp: Timestamp) -> ObjectChange:
         """Returns the change that an attempt makes. The name of a new version includes its timestamp."""
         if change.addition is None:
@@ -274,6 +284,8 @@ class ObjectChanges:
         def resolve(conflict: WriteConflict) -> WriteOutcome | None:
             nonlocal is_ordered, started_s
             _, stamp, written, retry_at = conflict
+            if self._has_outlasted_container(change):
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             if not is_done_by_quorum(written, method) and (blocked := key_promise_refusal(written)) is not None:
                 return blocked
             match attempts.decide(
@@ -449,17 +461,20 @@ class ObjectChanges:
         resend = partial(self._resend_row, change, stamp, write, method, etag)
         return self._rule.fulfil(change.request, change.names, planned, reached, resend)
 
-    def is_successor_listed(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite) -> bool:
+    def is_successor_listed(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite | None = None) -> bool:
         """Returns whether every later listing includes the write that has overwritten a refused PUT.
 
         That write may not be acknowledged yet. A server that has it sends its row in response to an older write.
+
+        write: None if the PUT was not sent.
         """
         if not self._services.settings.is_strong:
             return True
         # Both writes may have one timestamp, and a commit with it could then mix their fragments.
         older = Timestamp(max(0, stamp.ticks - 1))
         resend = partial(self._resend_row, change, older, write, change.request.method, _MISMATCHING_ETAG)
-        return self._rule.fulfil(change.request, change.names, _planned_database(change, write), (), resend)
+        planned = next(iter(self.row_places(change))) if write is None else _planned_database(change, write)
+        return self._rule.fulfil(change.request, change.names, planned, (), resend)
 
     def roll_back(self, change: ObjectChange, stamp: Timestamp, tombstone: Timestamp | None = None) -> ReplicatedWrite:
         """Deletes what a PUT with this timestamp has stored, and its row in every database that may list it."""
@@ -472,11 +487,18 @@ class ObjectChanges:
         return write
 
     def _resend_row(
-        self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, method: str, etag: str, database: str
+        self,
+        change: ObjectChange,
+        stamp: Timestamp,
+        write: ReplicatedWrite | None,
+        method: str,
+        etag: str,
+        database: str,
     ) -> bool:
         headers = [*self.headers(change, WriteAttempt(stamp)), *_routing(change, database), (_CLEANS, "f")]
-        rows, replicated, stored = self.row_place(database), change.is_replicated, write.stored.values()
-        if write.fragment_quorum:
+        rows, replicated = self.row_place(database), change.is_replicated
+        stored = () if write is None else write.stored.values()
+        if change.place.policy_type == ERASURE_CODING if write is None else write.fragment_quorum:
             method, etag = COMMIT, ""
         return resend_row(self._services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
 

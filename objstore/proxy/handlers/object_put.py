@@ -199,6 +199,10 @@ class ObjectPuts:
         if timestamps:
             self._check_container(changes.of_attempt(change, max(timestamps)), max(timestamps))
         if written.status == HTTPStatus.ACCEPTED:
+            if isinstance(conditional, SpanningWrite):
+                successor = changes.in_policy(change, conditional.current_policy)
+                if not changes.is_successor_listed(successor, change.stamp):
+                    return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             written.headers["etag"] = etag
         return written
 
@@ -443,7 +447,8 @@ class ObjectPuts:
         account, container, _ = change.names
         doubt = self._deletions.doubt(change.request, account, container, change.container)
         if doubt == HTTPStatus.GONE:
-            if entry_id(change.names[2]) is not None:  # Any other object may have replaced one of the new container.
+            # With a timestamp from after the last check, a plain object may have replaced one of the new container.
+            if stamp <= change.stamp or entry_id(change.names[2]) is not None:
                 self._changes.roll_back(change, stamp)
             return HTTPStatus.SERVICE_UNAVAILABLE
         if doubt != HTTPStatus.NOT_FOUND:

@@ -185,8 +185,7 @@ class ObjectWrites:
             try:
                 response = execute(change)
             except Rerouted as rerouted:
-                index = rerouted.policy_index
-                change = change._replace(policy_index=index, place=self._services.object_place(index, *change.names))
+                change = self._changes.in_policy(change, rerouted.policy_index)
             else:
                 if response.status not in _BY_ABSENCE or not self._changes.has_missed_move(change):
                     return response

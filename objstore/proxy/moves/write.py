@@ -97,6 +97,11 @@ class SpanningWrite(PromisedWrite):
     def last_change(self) -> Timestamp:
         return max(original_timestamp(form.times.touched) for form in self._forms)
 
+    @property
+    def current_policy(self) -> int:
+        """The policy that has the latest write of the name."""
+        return current_form(self._forms).policy_index
+
     def evaluate(self) -> Response | None:
         """Returns the error response if a condition fails or cannot be evaluated. Raises Rerouted."""
         refusal = self._evaluate()

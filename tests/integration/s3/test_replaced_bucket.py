@@ -3,8 +3,11 @@
 import pytest
 
 from objstore.object_layer.uploads import StoredUpload
+from objstore.proxy.consistency import row_quorum
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
+from objstore.proxy.handlers.object_change import ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
+from objstore.proxy.write.batched_write import BatchedWrite
 from objstore.s3.operations import buckets
 from tests.support.object_lock import versioning
 from tests.support.s3_site import S3Site
@@ -29,7 +32,7 @@ def create(s3, bucket, kind):
 
 @pytest.mark.parametrize("is_checked", [False, True], ids=["before the last check", "after it"])
 @pytest.mark.parametrize(("old", "new"), [("versioned", "plain"), ("plain", "silver"), ("plain", "plain")])
-def test_an_acknowledged_object_is_in_the_new_bucket(nodes, monkeypatch, old, new, is_checked):
+def test_an_upload_that_outlasts_its_bucket_stays_out_of_the_new_one(nodes, monkeypatch, old, new, is_checked):
     s3, other, bucket = S3Site(nodes.proxy()), S3Site(nodes.proxy()), f"{old}-{new}-{is_checked:d}"
     check = ObjectPuts._refusal_before_commit
 
@@ -44,9 +47,37 @@ def test_an_acknowledged_object_is_in_the_new_bucket(nodes, monkeypatch, old, ne
     monkeypatch.setattr(ObjectPuts, "_refusal_before_commit", overtaken)
     status = s3("PUT", bucket, "k", body=b"late").status
 
-    assert (status, other("GET", bucket, "k").status) in ([(200, 200)] if old == new else [(503, 404), (404, 404)])
-    if old == "versioned":
+    assert (status, other("GET", bucket, "k").status) in [(503, 404), (404, 404)]
+    assert other("DELETE", bucket).status == 204
+
+
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+def test_a_write_to_a_deleted_bucket_does_not_replace_an_object_of_the_new_one(nodes, monkeypatch, method):
+    s3, other, execute = S3Site(nodes.proxy()), S3Site(nodes.proxy()), ObjectChanges.execute
+    bucket = s3.bucket()
+
+    def overtaken(*arguments):
+        monkeypatch.undo()
         assert other("DELETE", bucket).status == 204
+        create(other, bucket, "plain")
+        assert other("PUT", bucket, "k", body=b"new").status == 200
+        return execute(*arguments)
+
+    monkeypatch.setattr(ObjectChanges, "execute", overtaken)
+    s3(method, bucket, "k", body=b"late" * (method == "PUT"))
+    assert other("GET", bucket, "k").body == b"new"
+
+
+def test_a_failed_put_never_reaches_the_bucket_that_another_account_creates_under_the_name(nodes, monkeypatch):
+    s3, stranger = S3Site(nodes.proxy()), S3Site(nodes.proxy(), "AUTH_b")
+    bucket = s3.bucket()
+    with monkeypatch.context() as patch:
+        patch.setattr(nodes, "refuses", lambda kind, _, environ: kind == "container" and "/k" in environ["PATH_INFO"])
+        patch.setattr(BatchedWrite, "row_channels", lambda _: {})
+        patch.setattr(row_quorum, "_PAUSES_S", ())
+        assert s3("PUT", bucket, "k", body=b"late").status == 503
+    assert (s3("DELETE", bucket).status, stranger("PUT", bucket).status) == (204, 200)
+    assert stranger("GET", bucket, "k").code == "NoSuchKey"
 
 
 def test_a_creation_that_a_deletion_overtakes_is_told_to_try_again(nodes, monkeypatch):

@@ -110,3 +110,13 @@ def test_a_container_is_unused_only_if_all_replicas_say_so(strong_nodes, machine
     strong_nodes.refuses = lambda kind, node, environ: (kind, node) == ("container", lone)
     found = infos.container({}, "AUTH_a", "new")
     assert (found.status, found.is_unused) == (404, False)
+
+
+def test_a_confirmation_that_follows_the_next_creation_does_not_replace_that_container(machines, before):
+    """The PUTs in flight would be rolled back, and with them the objects that they have overwritten."""
+    first, second = machines
+    seen = []
+    before("confirm", lambda: second.put(CONTAINER) and seen.append(second.app.infos.container_now({}, "AUTH_a", "c")))
+    first.delete(CONTAINER)
+    later = second.app.infos.container_now({}, "AUTH_a", "c")
+    assert later.exists and later.is_deletion_confirmed and not later.has_replaced(seen[0])

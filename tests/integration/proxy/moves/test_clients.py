@@ -7,8 +7,11 @@ import pytest
 from objstore.core.bucket_move import MovePhase
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.moves import ConversionResult
+from objstore.object.updates.container_updates import ContainerUpdates
+from objstore.proxy.consistency import row_quorum
 from objstore.proxy.mover import conversion, stored_name
 from objstore.proxy.mover.conversion import ConversionFailed
+from objstore.proxy.write.batched_write import BatchedWrite
 from objstore.runtime.clock import SystemClock
 from objstore.wire.object_change import expiration
 from tests.support.moves import ACCOUNT
@@ -220,3 +223,16 @@ def test_a_late_daemon_cannot_undo_a_reversal(world):
     world.start(bucket.name, "gold")
     world.service.store(world.environ, ACCOUNT, bucket.name, stale, stale.info.move.advanced())
     bucket.ends_as((b"old", "old"), "gold")
+
+
+def test_an_outdated_put_is_accepted_only_when_the_later_write_is_listed(world, monkeypatch):
+    bucket = Bucket(world)
+    outdated = {"x-timestamp": SystemClock().now().internal}
+    with monkeypatch.context() as patch:
+        patch.setattr(BatchedWrite, "row_channels", lambda _: {})
+        patch.setattr(row_quorum, "_PAUSES_S", ())
+        patch.setattr(ContainerUpdates, "_deliver", lambda *_: False)
+        assert bucket.proxy.put(bucket.path, body=b"later").status == 503
+    bucket.moving()
+    assert bucket.proxy.put(bucket.path, outdated, body=b"outdated").status == 202
+    assert bucket.state() == (b"later", None)
