@@ -5,7 +5,6 @@ import time
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.object.handlers import times
 from objstore.object_access.order import Committing
 from objstore.proxy.read import object_quorum
 from objstore.proxy.read.primary_calls import PrimaryCalls
