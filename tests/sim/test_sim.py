@@ -84,7 +84,10 @@ FOUND = {
 """The seeds that found a bug with LIKE_SWIFT, and the bug that each found."""
 
 
-DIRECTED_RACES = ("two-completions", "overtaken-put", "posted-put", "stalled-deletion", "abandoned-put")
+DIRECTED_RACES = (
+    "two-completions", "overtaken-put", "posted-put", "stalled-deletion", "abandoned-put", "undone-deletion",
+    "unconfirmed-deletion",
+)  # fmt: skip
 READS = ("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "databases-lost", "objects-lost", "2")
 """The faults under which no response may miss an acknowledged write."""
 PROMISE_CAUGHT_BY = {
@@ -241,8 +244,9 @@ def test_a_request_that_is_overtaken_keeps_the_order(mix, options):
 
 
 @pytest.mark.long
-def test_reads_never_return_the_loser_of_two_puts_with_one_timestamp():
-    seeds_pass(1, 3, "--mix", "equal-timestamps")
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2")], ids=["replicas", "fragments"])
+def test_reads_never_return_the_loser_of_two_puts_with_one_timestamp(options):
+    seeds_pass(1, 3, "--mix", "equal-timestamps", *options)
 
 
 @pytest.mark.long
