@@ -41,3 +41,8 @@ class ImportGap(NamedTuple):
 
     def covers(self, key: str) -> bool:
         return key.startswith(self.prefixes)
+
+    def overlaps(self, prefix: str, after: str, before: str) -> bool:
+        """Returns whether a missing key may have a prefix and lie between two names. `before` may be '' for no end."""
+        shared = (max(each, prefix) for each in self.prefixes if each.startswith(prefix) or prefix.startswith(each))
+        return any((not before or each < before) and after[: len(each)] <= each for each in shared)

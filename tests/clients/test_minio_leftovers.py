@@ -325,10 +325,17 @@ def test_a_bucket_or_a_folder_that_cannot_be_read_gets_503_until_it_can(containe
         link(drive / "plain/inner", tmp_path / drive.name)
     targets = ["/plain/a", "/plain/never", "/plain/inner/a", f"/plain/inner/a?versionId={version}"]
     targets += ["/plain?prefix=inner/", "/plain?versions&prefix=inner/", "/unknown/a", "/unknown"]
+    targets += ["/plain", "/plain?versions", "/plain?delimiter=/", "/plain?prefix=in", "/plain?marker=inner/0"]
     with serving(container, volume, "move-partial") as root:
-        assert [root.get(each).status for each in targets] == [200, 404] + [503] * 6
+        assert [root.get(each).status for each in targets] == [200, 404] + [503] * 11
+        assert root.get("/plain?prefix=a").texts("Contents/Key") == ["a"]
+        for body in (b"1", b"2"):  # This key is a prefix of the folder.
+            newest = ok(root.put("/plain/in", body)).headers["x-amz-version-id"]
+        ok(root.delete(f"/plain/in?versionId={newest}"))
+        assert root.get("/plain/in").body == b"1"
         assert root.put("/plain/inner/a").status == root.delete("/plain/inner/a").status == 503
         ok(root.put("/plain/new"))
+        assert root.get("/plain?marker=inner0").texts("Contents/Key") == ["new"]
     for drive in volume.drives:
         flip(drive / ".minio.sys/buckets/unknown/.metadata.bin/xl.meta", 60)
         (drive / "plain/inner").unlink()
@@ -336,7 +343,7 @@ def test_a_bucket_or_a_folder_that_cannot_be_read_gets_503_until_it_can(containe
         shutil.rmtree(drive / "abandoned")
     (volume.drives[0] / OWN_FOLDER / "import.db").write_bytes(b"damaged" * 1000)
     with serving(container, volume) as root:
-        assert [root.get(each).status for each in (*targets, "/abandoned/a")] == [200, 404] + [200] * 6 + [404]
+        assert [root.get(each).status for each in (*targets, "/abandoned/a")] == [200, 404] + [200] * 11 + [404]
         assert root.get("/unknown?lifecycle").texts("Rule/ID") == ["old"] and not minios_files(volume)
 
 

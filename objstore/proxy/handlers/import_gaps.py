@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from objstore.core.entries import key_of
+from objstore.core.http.headers import is_true
 from objstore.core.import_gaps import IMPORT_GAP, ImportGap
 from objstore.core.info import ContainerInfo
+from objstore.core.listing import Selection
 from objstore.core.names import RESERVED, ClientPath
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
@@ -36,11 +38,16 @@ def write_refusal(
 
 
 def listing_refusal(request: Request, info: ContainerInfo) -> Response | None:
-    """The versions of a single key are still listed, because reads and deletions of versions need them."""
+    """Refuses a listing that could lack keys. Reads and deletions need that of one key's entries."""
     if IMPORT_GAP not in info.sysmeta or request.method == "HEAD":
         return None
-    prefix = request.query.get("prefix", "")
-    return retry_needed(_REASON) if RESERVED not in prefix and _is_in_gap(info, prefix) else None
+    query = request.query
+    prefix, _ = Selection(0, prefix=query.get("prefix", ""), path=query.get("path")).scope
+    after, before = query.get("marker", ""), query.get("end_marker", "")
+    if is_true(query.get("reverse")):
+        after, before = before, after
+    is_short = RESERVED not in prefix and ImportGap.of(info.sysmeta).overlaps(prefix, after, before)
+    return retry_needed(_REASON) if is_short else None
 
 
 def deletion_refusal(info: ContainerInfo) -> Response | None:
