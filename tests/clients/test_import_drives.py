@@ -220,6 +220,47 @@ def test_a_copy_is_not_removed_when_its_original_becomes_unreadable(one, run, tm
     assert run.history("versions") == one[1]["versions"]
 
 
+def test_no_older_version_is_current_while_the_newest_is_left_out(run, tmp_path):
+    volume = Volume(tmp_path / "minio")
+    with volume.served(MINIO_KMS_SECRET_KEY=f"{KMS_KEY}:{'A' * 43}=") as minio:
+        ok(minio.put("/versions"))
+        put_setting(minio, "/versions?versioning", VERSIONING.format("Enabled"))
+        old = {key: ok(minio.put(f"/versions/{key}", b"old")) for key in ("damaged", "encrypted")}
+        ok(minio.put("/versions/damaged", content(200_000)))
+        ok(minio.put("/versions/encrypted", b"new", {"x-amz-server-side-encryption": "AES256"}))
+        served = history(minio, "versions")
+    flip(part := next(volume.drives[0].glob("versions/damaged/*/part.1")))
+    for _ in range(2):
+        assert len(run(volume, "versions", code=3)["reasons"]) == 2
+        for key, response in old.items():
+            assert run.get("versions", f"/{key}").status == 404
+            assert run.get("versions", f"/{key}?versionId={response.headers['x-amz-version-id']}").body == b"old"
+        assert run.get("versions", "").texts("Contents/Key") == [] and len(run.history("versions")) == 4
+    flip(part)
+    run(volume, "versions", code=3)
+    assert run.history("versions")[:2] == served[:2]
+    with volume.served(MINIO_KMS_SECRET_KEY=f"{KMS_KEY}:{'A' * 43}=") as minio:  # This source has another state file.
+        importer = replace(run.importer, source="http://{}:{}".format(*minio.address), user="root")
+        assert "reasons" not in importer(f"versions=versions{run.suffix}", "--final")
+    assert run.history("versions") == served
+
+
+def test_an_object_whose_successor_is_left_out_is_not_served(run, tmp_path):
+    volume = Volume(tmp_path / "minio")
+    with volume.served() as minio:
+        ok(minio.put("/plain"))
+        ok(minio.put("/plain/a", b"old"))
+    run(volume, "plain", flags=[])
+    with volume.served() as minio:
+        ok(minio.put("/plain/a", content(200_000)))
+    flip(part := next(volume.drives[0].glob("plain/a/*/part.1")))
+    run(volume, "plain", code=3)
+    assert run.get("plain", "/a").status == 404
+    flip(part)
+    run(volume, "plain")
+    assert run.get("plain", "/a").body == content(200_000)
+
+
 def test_a_quorum_decides_against_a_stale_drive_and_an_interrupted_write(four, cluster, tmp_path):
     old, new = four[0], four[0].copied_to(tmp_path / "new")
     with new.served() as minio:

@@ -141,3 +141,19 @@ def test_a_continuation_adds_only_listed_items_where_no_client_has_been(containe
     left = ["dropped", "plain/deleted", "plain/replaced", "plain/still-damaged", "taken"]
     assert items(volume) == [*left, "versions/marked", *["versions/oldest"] * 2]
     assert ended.stat().st_mtime == pytest.approx(ended_s) and not list(ended.parent.glob("continued.db*"))
+
+
+def test_a_continuation_leaves_no_older_version_current(container, tmp_path):
+    volume = Volume(tmp_path / "minio")
+    with volume.served(MINIO_KMS_SECRET_KEY="key:" + "A" * 43 + "=") as minio:
+        ok(minio.put("/versions"))
+        put_setting(minio, "/versions?versioning", VERSIONING.format("Enabled"))
+        old = ok(minio.put("/versions/a", b"old")).headers["x-amz-version-id"]
+        ok(minio.put("/versions/a", b"new", {"x-amz-server-side-encryption": "AES256"}))
+    for mode in ("partial", "continue"):
+        flip(volume.drives[0] / "versions/a/xl.meta", 60)
+        with container.running("server", volume.source, **ROOT, **{VARIABLE: mode}):
+            root = container.client("root", KEY)
+            assert root.get("/versions/a").status == 404
+            assert root.get(f"/versions/a?versionId={old}").status == (200 if mode == "continue" else 404)
+    assert "versions/a" in items(volume)

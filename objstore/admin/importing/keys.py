@@ -6,12 +6,14 @@ import http.client
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from objstore.admin.importing.drives.quorum import UNKNOWN
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import BucketPair, ImportRecord, ImportWrite, MissingDependency, ObjectContent
-from objstore.admin.importing.plan import KeyPlan, plan_key
+from objstore.admin.importing.plan import STAND_IN, KeyPlan, plan_key, stand_in
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.client.errors import ClientError, Stopped
 from objstore.copying.errors import is_transient
+from objstore.copying.recovery import owners_of
 from objstore.copying.version import ListedObject
 from objstore.core.timestamp import MAX_TICKS, Timestamp
 from objstore.core.version_names import NULL
@@ -26,6 +28,8 @@ class KeyImport:
 
     is_waiting: A version refers to an object that the destination does not have yet.
     has_given_up: All attempts have ended with a transient failure.
+    may_wait: The key is visited again in this pass if it is waiting.
+    hides_outdated: If the newest version cannot be copied, no earlier copy stays current. See _hide_outdated().
     new_plan: Reads both stores again, if the plan is not simply that of the pair's listings.
     """
 
@@ -37,6 +41,8 @@ class KeyImport:
         *,
         rechecks: bool,
         is_dry: bool,
+        may_wait: bool = False,
+        hides_outdated: bool = False,
         new_plan: Callable[[], KeyPlan] | None = None,
     ) -> None:
         self._new_plan = new_plan or self._listed_plan
@@ -44,6 +50,7 @@ class KeyImport:
         self._journal = journal
         self.key = key
         self._rechecks, self._is_dry = rechecks, is_dry
+        self._may_wait, self._hides_outdated = may_wait, hides_outdated and not is_dry
         self.counts = ImportCounts()
         self.problems: list[ImportProblem] = []
         self.is_waiting = False
@@ -101,11 +108,13 @@ class KeyImport:
             self._fail("", FOREIGN)
             return
         surplus, copied = list(plan.surplus), self.counts.copied
-        settled = self._copy_missing(plan, surplus)
+        settled, uncopied = self._copy_missing(plan, surplus)
         for record in plan.void:
             if not record.destination_id and self.counts.copied > copied:
                 self._journal.forget(record)
-        listed = {each.version.id for each in plan.versions}
+        listed = {STAND_IN, *(each.version.id for each in plan.versions)}
+        if uncopied is None:
+            settled.add(STAND_IN)
         for record in surplus:
             with self._reporting(record.source_id):
                 is_gone = record.source_id not in listed and not self._pair.is_in_source(record)
@@ -113,25 +122,50 @@ class KeyImport:
                     self._pair.remove(record)
                     self._journal.forget(record)
                     self.counts.removed += 1
+        if uncopied is not None and self._hides_outdated and not (self.is_waiting and self._may_wait):
+            with self._reporting(uncopied.id):
+                self._hide_outdated(uncopied)
 
-    def _copy_missing(self, plan: KeyPlan, surplus: list[ImportRecord]) -> set[str]:
-        """Copies and refreshes versions, and updates `surplus`. Returns the source's ids with a complete copy."""
-        settled = set()
+    def _hide_outdated(self, newest: ListedObject) -> None:
+        """Makes a key absent if its current object is the import's copy of what `newest` has superseded."""
+        if newest.id == UNKNOWN:  # The copies may well be up to date.
+            return
+        while copies := list(self._pair.destination_versions(self.key)):
+            record = owners_of(copies, self._journal.records(self._pair.name, self.key)).get(copies[0])
+            if record is None or copies[0].is_marker or record.identity == newest.identity:
+                return
+            if record.source_id == newest.id:  # The source has replaced its null version.
+                self._pair.remove(record)
+                self._journal.forget(record)
+            else:
+                marker = stand_in(newest)
+                self._copy(marker, Timestamp(max(marker.ticks, copies[0].ticks + 1)), [], [])
+                return
+
+    def _copy_missing(self, plan: KeyPlan, surplus: list[ImportRecord]) -> tuple[set[str], ListedObject | None]:
+        """Copies and refreshes versions, and updates `surplus`.
+
+        Returns the source's ids with a complete copy, and the newest version unless its copy follows all others.
+        """
+        settled, uncopied = set(), None
         newest_ticks, adopted, has_written = plan.newest_ticks, plan.adopted, False
         for version, copy, record in plan.versions:
             with self._reporting(version.id):
                 # Versions can only be appended, so those that follow a newly copied one are copied again.
                 if copy is None or has_written:
-                    earlier = record
+                    earlier, uncopied = record, version
                     newest_ticks = min(max(version.ticks, newest_ticks + 1), MAX_TICKS)
                     record = self._copy(version, Timestamp(newest_ticks), surplus, adopted)
                     surplus += [earlier] if earlier is not None else []
                     has_written = True
+                    self.counts.copied += 1
+                    self.counts.copied_bytes += version.size_bytes
+                uncopied = None
                 if record is not None:
                     self._refresh(version, record, is_due=self._rechecks and not has_written)
                 # An earlier copy may be removed only now, when its replacement has the lock.
                 settled.add(version.id)
-        return settled
+        return settled, uncopied
 
     def _copy(
         self, version: ListedObject, time: Timestamp, surplus: list[ImportRecord], adopted: list[ListedObject]
@@ -154,8 +188,6 @@ class KeyImport:
         if replaces is not None and destination_id == NULL:
             self._journal.forget(replaces)
             surplus.remove(replaces)
-        self.counts.copied += 1
-        self.counts.copied_bytes += version.size_bytes
         return record
 
     def _refresh(self, version: ListedObject, record: ImportRecord, *, is_due: bool) -> None:

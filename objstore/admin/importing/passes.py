@@ -70,6 +70,7 @@ class ImportPass:
     is_final: Verifies that the source no longer changes, and copies the settings that act on objects.
     is_dry: The pairs only rehearse their writes, and the journal is a copy. The pass includes the final settings.
     ends_with_losses: A bucket's import ends although a copy lacks something, which no later pass then reports.
+    hides_outdated: As in KeyImport.
     id_loss: Returns why the copy of a version will not respond to this id of the source, or ''.
     """
 
@@ -82,6 +83,7 @@ class ImportPass:
     is_dry: bool = False
     ends_with_losses: bool = True
     id_loss: Callable[[str], str] = lambda version_id: ""
+    hides_outdated: bool = True
     _reported: set[ImportProblem] = field(default_factory=set, init=False, repr=False, compare=False)
 
     def run(self, pairs: Sequence[BucketPair]) -> ImportCounts:
@@ -188,7 +190,7 @@ class ImportPass:
         is_waiting, failures = False, 0
         due = pair.read_ahead(journal.work()) if isinstance(pair, ReadingAheadPair) else journal.work()
         keys = takewhile(lambda _: failures < _FAILURES_MAX, due)
-        for work in self._copied(pair, keys, rechecks):
+        for work in self._copied(pair, keys, rechecks=rechecks, may_wait=may_wait):
             failures = failures + 1 if work.has_given_up or failures >= _FAILURES_MAX else 0
             if work.is_waiting and may_wait:
                 is_waiting, work.problems, work.counts.failed = True, [], 0
@@ -199,10 +201,10 @@ class ImportPass:
             raise ClientError(f"{_FAILURES_MAX} keys in a row have failed, so the rest was skipped; check both stores")
         return not is_waiting
 
-    def _copied(self, pair: BucketPair, keys: Iterable[str], rechecks: bool) -> Iterator[KeyImport]:
+    def _copied(self, pair: BucketPair, keys: Iterable[str], *, rechecks: bool, may_wait: bool) -> Iterator[KeyImport]:
         """Yields the work on each key when it has ended."""
         done: SimpleQueue[KeyImport] = SimpleQueue()
-        jobs = (self._job(pair, key, done, rechecks=rechecks) for key in keys)
+        jobs = (self._job(pair, key, done, rechecks=rechecks, may_wait=may_wait) for key in keys)
         for _ in self.workers.run(jobs, partial(self.observer.copying, pair.name, self.workers.progress)):
             while not done.empty():
                 yield done.get()
@@ -231,9 +233,12 @@ class ImportPass:
     def _plan(self, pair: BucketPair, key: str) -> KeyPlan:
         return plan_key(*self.journal.listed(key), self.journal.records(pair.name, key))
 
-    def _job(self, pair: BucketPair, key: str, done: SimpleQueue[KeyImport], *, rechecks: bool) -> TransferJob:
+    def _job(self, pair: BucketPair, key: str, done: SimpleQueue[KeyImport], *, rechecks: bool, may_wait: bool) -> TransferJob:
         plan = self._plan(pair, key)
-        work = KeyImport(pair, self.journal, key, rechecks=rechecks or plan.has_grants, is_dry=self.is_dry)
+        work = KeyImport(
+            pair, self.journal, key, rechecks=rechecks or plan.has_grants, is_dry=self.is_dry,
+            may_wait=may_wait, hides_outdated=self.hides_outdated,
+        )  # fmt: skip
 
         def run() -> JobResult:
             work.run(plan, self.pause)

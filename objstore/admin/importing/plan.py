@@ -7,12 +7,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from objstore.admin.importing.model import ImportRecord
+from objstore.admin.importing.model import ImportRecord, ObjectContent
 from objstore.copying.recovery import owners_of
 from objstore.copying.s3.attributes import ACL
-from objstore.copying.version import ListedObject
+from objstore.copying.version import MARKER, ListedObject
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.version_names import NULL
+
+STAND_IN = "left out"
+"""The source's id in the record of a stand_in(). No store has such an id."""
+_TICKS_PER_MS = TICKS_PER_SECOND // 1000
 
 
 class PlannedVersion(NamedTuple):
@@ -92,6 +96,11 @@ def plan_key(
             versions.append(PlannedVersion(version, copies[found], owned.get(found)))
             used.add(found)
             position = found
+    # Another state file, as for the same store's drives, has no record of a stand-in.
+    times = {stand_in(each.version).ticks for each in versions if each.copy is None}
+    for index, copy in enumerate(copies):
+        if copy.is_marker and copy.ticks in times and index not in used:
+            owned.setdefault(index, ImportRecord(-1, copy.key, STAND_IN, STAND_IN, copy.id, ObjectContent(MARKER)))
     numbers = {record.number for record in owned.values()}
     return KeyPlan(
         versions,
@@ -101,6 +110,14 @@ def plan_key(
         has_foreign=len(used | owned.keys()) < len(copies),
         newest_ticks=max((copy.ticks for copy in copies if copy.id != NULL), default=0),
     )
+
+
+def stand_in(version: ListedObject) -> ListedObject:
+    """Returns the delete marker that keeps older versions from being current while this one has no copy.
+
+    It precedes the version, whose copy can thus keep its time, and is the same if a listing shows only milliseconds.
+    """
+    return ListedObject(version.key, STAND_IN, MARKER, 0, version.ticks // _TICKS_PER_MS * _TICKS_PER_MS - 1)
 
 
 def _next_after(indexes: deque[int], position: int) -> int | None:

@@ -78,7 +78,7 @@ def copies_identities(arguments: argparse.Namespace, display: ImportDisplay) -> 
 
 
 class ImportRun:
-    """ends_with_losses: As in ImportPass.
+    """ends_with_losses, hides_outdated: As in ImportPass.
     small_at_once: As in Workers.
     has_retried: A request has failed, so that a reported problem may be a temporary one.
     counts: Those of the last pass.
@@ -88,7 +88,7 @@ class ImportRun:
         self, arguments: argparse.Namespace, terminal: Terminal, display: ImportDisplay, source: SourceReader
     ) -> None:
         self._arguments, self._terminal, self._display, self._source = arguments, terminal, display, source
-        self.ends_with_losses = True
+        self.ends_with_losses = self.hides_outdated = True
         self.small_at_once = 0
         self.has_retried = False
         self.counts = ImportCounts()
@@ -135,7 +135,7 @@ class ImportRun:
         workers = Workers(arguments.parallel, stop, small_at_once=self.small_at_once)
         one_pass = ImportPass(
             journal, workers, self._display, pause_before_retry, arguments.recheck, arguments.final, arguments.dry_run,
-            self.ends_with_losses, partial(_id_loss, new.account, arguments.new_times),
+            self.ends_with_losses, partial(_id_loss, new.account, arguments.new_times), self.hides_outdated,
         )  # fmt: skip
         buckets = source.buckets()
         source.begin(new)

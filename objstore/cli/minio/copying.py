@@ -116,6 +116,7 @@ class TakeoverRun:
             self.display.problem_lines = dict(foreseen)
             run = ImportRun(reader.arguments, self.terminal, self.display, reader)
             run.ends_with_losses, run.small_at_once = False, _SMALL_AT_ONCE
+            run.hides_outdated = not isinstance(reader, _CopyingReader)  # Placeholders follow that copy instead.
             code = with_s3(reader.arguments, self.terminal, run.run_with_s3)
             if code == OK or not run.has_retried:
                 return run.counts

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from objstore.admin.check.unmoved import PLACEHOLDER_ETAG
 from objstore.admin.importing.drives.listed_items import ListedItems
 from objstore.admin.importing.drives.pair import DriveBucketPair, DriveStores, listed_versions
+from objstore.admin.importing.drives.quorum import UNKNOWN
 from objstore.admin.importing.drives.volume import VolumeKey
 from objstore.admin.importing.model import ImportRecord
 from objstore.admin.importing.plan import KeyPlan, plan_key
@@ -102,6 +103,8 @@ class ContinuedPair(DriveBucketPair):
         for at, (version, copy, _) in enumerate(plan.versions):
             if copy is None and not self._continuation.listed.has_version(self.name, key.name, version.id):
                 left_out.add(version.id)
+            elif version.is_latest and version.id != UNKNOWN and not obstacle:
+                continue  # If the pass cannot copy it, it must know that the older versions are not current.
             elif copy is None and (reason := refusals[version.id] or obstacle or NOT_NEWEST * (at < last_copy)):
                 self._continuation.report(ImportProblem(self.name, key.name, version.id, reason))
                 left_out.add(version.id)

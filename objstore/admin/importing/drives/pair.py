@@ -19,6 +19,7 @@ from objstore.admin.importing.drives.volume import VolumeKey
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.minio_admin import MinioAdmin
 from objstore.admin.importing.model import ImportRecord, ImportWrite, ObjectContent
+from objstore.admin.importing.plan import STAND_IN
 from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.admin.importing.s3.transfer import BodyTransfer
@@ -89,6 +90,8 @@ class DriveBucketPair(S3BucketPair):
     def copy(self, version: ListedObject, write: ImportWrite) -> str:
         if version.id == UNKNOWN:
             raise NotCopyable(self.refusal_of(version.key))
+        if version.id == STAND_IN:
+            return super().copy(version, write)
         stored = self._source.version(self.source_name, version.key, version.id)
 
         def announce(content: ObjectContent) -> None:
