@@ -166,6 +166,23 @@ def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     return _for_swift(response, request, NULL) if request.version_id else response
 
 
+def mark_hidden(key: KeyEntries, expired_before_s: float) -> None:
+    """Adds a delete marker if a key's latest version is hidden, unless it has expired after that time."""
+
+    def check() -> None:
+        if (current := key.current()).is_there or LATEST_MARKER in current.headers:
+            raise OperationRefused(page(HTTPStatus.PRECONDITION_FAILED))
+
+    latest = next(key.entries(is_brief=True), None)
+    if latest is None or latest.is_marker:
+        return
+    hidden = key.stored(None if latest.is_null else Timestamp.parse(latest.id)).headers.get(SHOWN_HIDDEN)
+    if hidden and not (hidden.isdigit() and int(hidden) > expired_before_s):
+        result = key.store.delete(key.path, terms=WriteTerms(check, entry=EntryTerms(is_version=True)))
+        if not result.response.is_success and result.response.status != HTTPStatus.PRECONDITION_FAILED:
+            raise StoreUnavailable("The delete marker could not be stored.")
+
+
 def check_removal(store: ObjectStore, request: ObjectRequest) -> None:
     """Raises OperationRefused if the proxy would refuse to remove the version that the request names."""
     key, at = KeyEntries.of(store, request), parse_id(request.version_id)

@@ -44,6 +44,7 @@ class ComparisonRun:
     is_resync: Every version counts as new, so that existing objects and replicas are wanted too.
     before_s: Later versions are left out, because their rows are still being followed.
     expirations: Returns the destination's lifecycle rules. What they may have removed does not count as missing.
+    hidden: The keys of the last page that have no current object here, and no delete marker to tell the destination.
     """
 
     def __init__(
@@ -59,6 +60,7 @@ class ComparisonRun:
         expirations: Callable[[], Sequence[RemoteExpiration]] = tuple,
     ) -> None:
         self.state, self._expirations = state, cache(expirations)
+        self.hidden: list[str] = []
         self._sender, self._rules, self._is_resync, self._before_s = sender, rules, is_resync, before_s
         prefix, target = shared_prefix([rule.prefix or "" for rule in rules.enabled]), sender.target()[1]
         self._facts = target.check()
@@ -69,11 +71,14 @@ class ComparisonRun:
     def next_page(self, now_s: float) -> list[Nomination]:
         """Compares the next keys, updates `state`, and returns what is missing."""
         state, candidates, counts, key = self.state, [], Counter[str](), self.state.marker
+        self.hidden = []
         for key, group in islice(self._keys, PAGE_KEYS):
             listed = list(group)
             own, held = ([each for each, is_own in listed if is_own == side] for side in (True, False))
             counts.update(keys=1, checked=len(own), extra=not own)
             wanted = list(filter(self._may_be_wanted, own))
+            if own and not own[0].is_latest and self._needs_marker(own[0], wanted, held):
+                self.hidden.append(key)
             for each in missing_from(held, wanted, self._facts) if wanted else ():
                 if may_have_expired(each, held, self._expirations(), now_s, is_versioned=self._facts.is_versioned):
                     counts["expired"] += 1
@@ -102,6 +107,12 @@ class ComparisonRun:
             missing_bytes=state.missing_bytes + sum(each.size_bytes for each in missing),
             missing=(*state.missing, *((each.key, each.version_id) for each in missing))[:MISSING_SHOWN],
         )
+
+    def _needs_marker(self, newest: ListedObject, wanted: list[ListedObject], held: list[ListedObject]) -> bool:
+        """Returns whether the destination would serve a version of ours. A marker must not cover a later one there."""
+        if newest.is_marker or (held and self._facts.keeps_ids and held[0].ticks > newest.ticks):
+            return False
+        return bool((wanted or held) and self._rules.wanting(BucketChange(ChangeKind.MARKER, newest.key, math.inf)))
 
     def _may_be_wanted(self, version: ListedObject) -> bool:
         at_s, kind = version.ticks / TICKS_PER_SECOND, ChangeKind.MARKER if version.is_marker else ChangeKind.VERSION

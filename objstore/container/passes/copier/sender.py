@@ -136,6 +136,14 @@ class FlowSender:
         source = LocalSource(self._context.client, self._flow.account, self._flow.bucket)
         return self._read(source, rules, nomination) not in (PRESENT, UNFINISHED)
 
+    def mark_hidden(self, key: str) -> None:
+        """Makes a deletion without a marker reach the destination. An expiry since the flow began stays here."""
+        flow = self._flow
+        try:
+            LocalSource(self._context.client, flow.account, flow.bucket).mark_hidden(key, flow.since_s)
+        except SourceUnavailable as error:  # The next comparison repeats it.
+            _log.warning("bucket=%r key=%r problem=%r: its deletion is not replicated", flow.bucket, key, str(error))
+
     def _send_batch(self, rules: ReplicationRules, batch: Sequence[Nomination]) -> dict[Nomination, ChangeResult]:
         keys = {each.key for each in batch if self.lanes >> lane_of(each.key) & 1} - self.keys
         self.keys |= keys

@@ -80,6 +80,8 @@ class FlowUpkeep:
             return False
         run = self._run(rules, repair.comparison, is_repair=True, goal=repair.goal)
         missing = run.next_page(now_s)
+        for key in run.hidden:
+            copier.sender.mark_hidden(key)
         if not repair.goal:
             missing = run.confirmed(missing)  # Otherwise a version that no rule wants would spoil the recovery point.
         copier.deliver(rules, missing, None)

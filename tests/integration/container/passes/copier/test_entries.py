@@ -83,3 +83,35 @@ def test_a_conversion_does_not_send_the_versions_from_before_the_rule(sources, m
     for wanted in ("swift", "native"):
         convert(world, wanted)
         assert world.copy() == [] and world.status().pending_count == 0
+
+
+def hide(pair, how):
+    """Leaves the key with the version b"hidden", and without a current object or a delete marker."""
+    swift = pair.world.s3.swift
+    if how == "above a null version":
+        pair.put(b"null")
+    pair.enable_versioning()
+    pair.put(b"hidden")
+    if how == "by id":
+        later = swift.put(pair.path, body=b"later").headers["x-object-version-id"]
+        assert swift.delete(pair.path, query=f"version-id={later}").status == 204
+    else:
+        assert swift.delete(pair.path, query="version-id=null").status == 204
+    if how == "above a null version":
+        pair.world.set_versioning(pair.world.name, "Suspended")
+
+
+@pytest.mark.parametrize("how", ["as null", "by id", "above a null version"])
+def test_the_first_copy_does_not_serve_a_key_that_the_swift_api_has_deleted(pair, how):
+    hide(pair, how)
+    pair.replicate(is_site=False)
+    assert pair.settled() == [None, b"hidden", *[b"null"] * ("above" in how)]
+    assert pair.there.s3("GET").status == 404
+
+
+def test_an_earlier_deletion_does_not_cover_a_later_version_of_the_destination(pair):
+    hide(pair, "as null")
+    pair.there.put(b"later")
+    pair.replicate(is_site=False)
+    pair.world.copy(after_s=3)
+    assert pair.there.content() == b"later"
