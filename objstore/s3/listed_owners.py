@@ -11,6 +11,7 @@ from objstore.authz.s3_acl import stored_grants
 from objstore.core.http.headers import environ_key
 from objstore.core.names import quoted
 from objstore.core.row_etag import S3_OWNER, split, with_parameters
+from objstore.s3.access.initial import owner_of_marker
 from objstore.s3.access.settings import access_of
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import element
@@ -25,6 +26,14 @@ def list_owner(call: S3Call, headers: dict[str, str]) -> None:
     grants = stored_grants(headers[ACL_KEY]) if ACL_KEY in headers else None
     if grants is not None and grants.owner != call.owner:
         headers[_ROW_KEY] = with_parameters(headers.get(_ROW_KEY, ""), {S3_OWNER: quoted(grants.owner)})
+
+
+def marker_headers(call: S3Call) -> dict[str, str]:
+    """Returns the environ entries with which a DELETE adds the owner to the row of its marker. Raises S3Error."""
+    owner = owner_of_marker(call)
+    if owner == call.owner or not call.bucket_info.has_entries:
+        return {}
+    return {_ROW_KEY: with_parameters("", {S3_OWNER: quoted(owner)})}
 
 
 def owner_of_row(row: Mapping[str, Any]) -> str:

@@ -55,6 +55,7 @@ from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
 from objstore.proxy.write.timestamps import timestamp_after
 from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.entries import CURRENT_ID, KEY_PROMISE
 from objstore.wire.object_change import READ_VERSION, if_delete_at
 from objstore.wire.object_read import CHANGED, ETAG_IS_AT, OPEN_EXPIRED, WRITTEN
@@ -63,7 +64,7 @@ _NO_TERMS = EntryTerms()
 _VERSION_ID = VERSION_ID.lower()
 _NONCE_KEY = environ_key(NONCE)
 _CONDITION_KEYS = frozenset(environ_key(name) for name in (*WRITE_CONDITIONS, ETAG_IS_AT))
-_OF_A_MARKER = _CONDITION_KEYS | {environ_key(IMPORTED_ID)}
+_OF_A_MARKER = _CONDITION_KEYS | {environ_key(IMPORTED_ID), environ_key(ROW_ETAG)}
 _OF_THE_CALLER = ("HTTP_HOST", "HTTP_X_BACKEND_USE_REPLICATION_NETWORK", "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES")
 _NOT_POSTED = ("x-object-sysmeta-", "x-backend-", "x-delete-at", "x-timestamp", "content-length", "etag", "x-objstore-")
 

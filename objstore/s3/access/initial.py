@@ -107,6 +107,13 @@ def new_object_headers(call: S3Call) -> dict[str, str]:
     return {} if is_default else {environ_key(OBJECT_ACL): bound_grants(call, grants).dump()}
 
 
+def owner_of_marker(call: S3Call) -> str:
+    """Returns the owner of a new delete marker, which is that of a new object without an ACL. Raises S3Error."""
+    if call.signed is None or call.signed.key.account == call.account:
+        return call.owner
+    return _owner_of_new(call, access_of(call, call.bucket_info), has_acl=False)
+
+
 def _owner_of_new(call: S3Call, access: BucketAccess, *, has_acl: bool) -> str:
     """Returns the owner of a new object.
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import partial
+from typing import Any
 from xml.etree.ElementTree import Element
 
 from objstore.authz.operation import PRECONDITIONS, precondition_values
@@ -24,6 +25,7 @@ from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3 import conditions
 from objstore.s3.call import VERSION_ID, S3Call
 from objstore.s3.heartbeat import with_heartbeat
+from objstore.s3.listed_owners import marker_headers
 from objstore.s3.minio_behaviour import stored_target
 from objstore.s3.operations.versions import written_at
 from objstore.s3.protocol import checksums, control_characters, etags
@@ -92,12 +94,13 @@ def remove(call: S3Call, target: DeleteTarget) -> DeletedObject:
     condition = _Guard(call, target) if target.condition.is_any else None
     if condition is not None:
         replace(condition, sees_markers=True).check()
+    facts: dict[str, Any] = {} if target.version_id else marker_headers(call)
     if call.target.key is None:
         values = precondition_values({"HTTP_IF_MATCH": target.condition.etag or ""})
-        facts = {CONDITION: condition.refusal, PRECONDITIONS: values} if condition is not None else None
+        facts |= {CONDITION: condition.refusal, PRECONDITIONS: values} if condition is not None else {}
         response = call.subrequest("DELETE", key=target.key, query=query, facts=facts)
     else:
-        response = call.forward("DELETE", query=query, condition=condition)
+        response = call.forward("DELETE", query=query, condition=condition, facts=facts)
     # A missing object counts as deleted unless an ETag was required. An object that was replaced concurrently counts as
     # deleted if the request has no condition.
     # With a delete marker, the condition has held, and a concurrent DELETE has only been faster.

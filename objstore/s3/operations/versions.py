@@ -185,8 +185,8 @@ def _written(row: Row) -> str:
 
 
 def _position(call: S3Call, key: str) -> str:
-    """Returns the position of a key's null version in the listing, or `null` if it has none."""
-    position, limit = "", call.settings.max_bucket_listing
+    """Returns the position of a key's null version, or else of the one that was imported as that, or else `null`."""
+    position, imported, limit = "", _NULL, call.settings.max_bucket_listing
     while True:
         rows, _ = _page(call, limit, key, marker=key if position else "", version_marker=position)
         own = [row for row in rows if row.get("name") == key]
@@ -196,8 +196,9 @@ def _position(call: S3Call, key: str) -> str:
         for row in (*own, *oldest):
             if row["version_id"] == _NULL:
                 return _position_of(row)
+        imported = next((row["version_id"] for row in reversed(own) if row.get(ID_PARAMETER) == _NULL), imported)
         if len(own) < limit:
-            return _NULL
+            return imported
         position = _position_of(own[-1])
 
 

@@ -222,6 +222,25 @@ def test_the_null_version_of_the_source_responds_until_the_key_has_its_own(site,
     assert bucket.read(own) == b"imported"
 
 
+def test_a_listing_continues_after_the_null_version_of_the_source(site):
+    bucket = Imported(site, True, is_empty=True)
+    for version_id in (OLD, "null", NEW):
+        bucket.add(version_id, b"body")
+    bucket.add(UNKNOWN, b"body", "key")
+    assert bucket.ids("key-marker=k&version-id-marker=null") == [OLD, UNKNOWN]
+    bucket.set_versioning("Suspended")
+    bucket.put(b"own")
+    assert bucket.ids("key-marker=k&version-id-marker=null") == [NEW, bucket.own["null"], OLD, UNKNOWN]
+
+
+def test_a_version_that_follows_a_delete_marker_is_listed_with_its_original_time(site):
+    bucket = Imported(site, True, is_empty=True)
+    for day, (version_id, body) in enumerate({OLD: b"old", MARKER: None, NEW: b"new"}.items(), 1):
+        bucket.add(version_id, body, x_amz_objstore_modified=str(day * 86_400))
+    for query in ("", "list-type=2", "versions"):
+        assert texts(bucket.done("GET", query, key=""), "LastModified")[0] == "1970-01-04T00:00:00.000Z"
+
+
 # Permissions and locks
 
 

@@ -1,6 +1,7 @@
 """Every listing names the owner that an object's ACL has, however the object was written."""
 
 import json
+from base64 import b64encode
 from hashlib import md5
 from xml.etree.ElementTree import fromstring
 
@@ -13,6 +14,7 @@ from tests.support.s3_uploads import wanted
 from tests.support.storage_nodes import StorageNodes
 
 MAIN, ALT = "main:owner", "alt:owner"
+ACTIONS = ["s3:PutObject", "s3:DeleteObject"]
 OWNERS = {"alt-class": "alt", "alt-copy": "alt", "alt-parts": "alt", "alt-put": "alt", "copy": "main", "put": "main"}
 
 
@@ -30,7 +32,7 @@ def shared_bucket(site, is_versioned):
         assert answer.status < 300, answer
         return answer
 
-    allowed = {"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::alt:root"}, "Action": "s3:PutObject"}
+    allowed = {"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::alt:root"}, "Action": ACTIONS}
     send(MAIN, "PUT", "?policy", json.dumps({"Statement": allowed | {"Resource": f"arn:aws:s3:::{name}/*"}}).encode())
     if is_versioned:
         send(MAIN, "PUT", "?versioning", versioning("Enabled"))
@@ -71,3 +73,15 @@ def test_the_swift_api_lists_the_plain_hash_of_an_object_of_another_owner(nodes)
     site = Site(nodes.proxy())
     rows = json.loads(site.swift(MAIN, "GET", f"/{shared_bucket(site, False)}", query="format=json").body)
     assert {row["hash"] for row in rows if row["name"] != "alt-parts"} == {md5(b"x").hexdigest()}
+
+
+def test_a_delete_marker_belongs_to_whoever_would_own_an_object_in_its_place(nodes):
+    site = Site(nodes.proxy())
+    name = shared_bucket(site, True)
+    body = b"<Delete><Object><Key>many</Key></Object></Delete>"
+    digest = b64encode(md5(body).digest()).decode()
+    assert site.s3(ALT, "POST", f"/{name}?delete", body, content_md5=digest).status == 200
+    assert site.s3(ALT, "DELETE", f"/{name}/one").status == site.s3(MAIN, "DELETE", f"/{name}/own").status == 204
+    assert listed(site, name, "?versions") == OWNERS | {"many": "alt", "one": "alt", "own": "main"}
+    rows = json.loads(site.swift(MAIN, "GET", f"/{name}", query="versions&format=json&prefix=o").body)
+    assert [row["hash"] for row in rows] == [md5().hexdigest()] * 2

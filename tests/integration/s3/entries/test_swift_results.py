@@ -90,6 +90,15 @@ def test_the_marker_null_skips_no_version_of_a_key_that_lists_none_as_null(site,
     assert container.ids("marker=k&version_marker=null&reverse=on") == ids[:-1][::-1]
 
 
+def test_only_the_current_version_is_the_latest_wherever_a_listing_begins(sites):
+    container = Container(sites["native"])
+    ids = [container.add(b"x") for _ in range(3)]
+    starts = ["version_marker=null", "version_marker=null&reverse=on", f"version_marker={ids[0]}&reverse=on"]
+    for start in (*starts, *(f"{each}&limit=1" for each in starts), f"version_marker={ids[2]}"):
+        rows = container.listed(f"versions&marker=k&{start}")
+        assert rows and [row["is_latest"] for row in rows] == [row["version_id"] == ids[2] for row in rows]
+
+
 def test_the_marker_null_skips_a_current_null_version(site):
     container = Container(site)
     older = container.add(b"older")
