@@ -4,7 +4,6 @@ import base64
 import shutil
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
@@ -14,6 +13,7 @@ from objstore.cluster.recovery.etc_files import contents_of
 from objstore.cluster.recovery.recovery_key import read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.config.cluster import load_cluster
+from tests.promises.releases import ROOT, is_in_history
 from tests.support.cluster import objstore
 from tests.support.minio_start import DEFAULT_ROOT, Container
 
@@ -129,12 +129,10 @@ def test_the_drives_of_release_0_6_lose_the_root_password(container, tmp_path, e
 @pytest.fixture(scope="module")
 def earlier_program(tmp_path_factory):
     """The command of release 0.6, with today's libraries."""
-    folder = tmp_path_factory.mktemp("earlier")
-    files = subprocess.run(
-        ["git", "archive", RELEASE_0_6, "objstore"], cwd=Path(__file__).parents[2], capture_output=True
-    )
-    if files.returncode:
+    if not is_in_history(RELEASE_0_6):
         pytest.skip("this checkout lacks the history")
+    folder = tmp_path_factory.mktemp("earlier")
+    files = subprocess.run(["git", "archive", RELEASE_0_6, "objstore"], cwd=ROOT, stdout=subprocess.PIPE, check=True)
     subprocess.run(["tar", "-xf", "-", "-C", folder], input=files.stdout, check=True)
     program = folder / "run"
     program.write_text(f'#!/bin/sh\ncd {folder} && exec {sys.executable} -m objstore.cli.main "$@"\n')
