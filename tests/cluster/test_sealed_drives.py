@@ -4,6 +4,7 @@ import base64
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -13,7 +14,7 @@ from objstore.cluster.recovery.etc_files import contents_of
 from objstore.cluster.recovery.recovery_key import read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.config.cluster import load_cluster
-from tests.promises.releases import ROOT, is_in_history
+from tests.promises.releases import is_in_history
 from tests.support.cluster import objstore
 from tests.support.minio_start import DEFAULT_ROOT, Container
 
@@ -132,7 +133,8 @@ def earlier_program(tmp_path_factory):
     if not is_in_history(RELEASE_0_6):
         pytest.skip("this checkout lacks the history")
     folder = tmp_path_factory.mktemp("earlier")
-    files = subprocess.run(["git", "archive", RELEASE_0_6, "objstore"], cwd=ROOT, stdout=subprocess.PIPE, check=True)
+    command = ["git", "archive", RELEASE_0_6, "objstore"]
+    files = subprocess.run(command, cwd=Path(__file__).parents[2], stdout=subprocess.PIPE, check=True)
     subprocess.run(["tar", "-xf", "-", "-C", folder], input=files.stdout, check=True)
     program = folder / "run"
     program.write_text(f'#!/bin/sh\ncd {folder} && exec {sys.executable} -m objstore.cli.main "$@"\n')
