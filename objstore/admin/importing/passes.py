@@ -233,7 +233,9 @@ class ImportPass:
     def _plan(self, pair: BucketPair, key: str) -> KeyPlan:
         return plan_key(*self.journal.listed(key), self.journal.records(pair.name, key))
 
-    def _job(self, pair: BucketPair, key: str, done: SimpleQueue[KeyImport], *, rechecks: bool, may_wait: bool) -> TransferJob:
+    def _job(
+        self, pair: BucketPair, key: str, done: SimpleQueue[KeyImport], *, rechecks: bool, may_wait: bool
+    ) -> TransferJob:
         plan = self._plan(pair, key)
         work = KeyImport(
             pair, self.journal, key, rechecks=rechecks or plan.has_grants, is_dry=self.is_dry,
