@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 
 from objstore.admin.site.store import read_pairing
+from objstore.admin.users.user_file import UserFile
+from objstore.runtime.disk.fs import Fs
 from tests.clients.tools import python_with
 from tests.support.cluster import objstore
 from tests.support.importing import history, ok, put_parts, put_setting
@@ -152,10 +154,22 @@ def test_pairing_is_refused_with_itself_with_different_namesakes_and_with_a_used
     assert "from this cluster" in refused("join", first, token)
     assert "does not know this pairing or token" in refused("join", second, replaced)
     assert "bucket admin/both, user_other_bob;" in refused("join", second, token)
-    assert second.request("DELETE", "/both")[0] == 204
     succeeds("user", "remove", second, "other:bob")
+    assert "user_other_bob; remove" in refused("join", second, token)  # Its bucket may have grants to the removed user.
+    assert second.request("DELETE", "/both")[0] == 204
+    for cluster in (first, second, second):
+        succeeds("user", "add", cluster, "other:gone", "--key", "a-key")
+        succeeds("user", "remove", cluster, "other:gone")
     assert "does not know" in refused("join", second, token, "--url", first.endpoint)
     succeeds("site", "join", second, token)
+
+    def users():
+        files = [UserFile.open(each.directory.proxy_conf, Fs()) for each in sites]
+        return [
+            (bool(it.line("other", "bob")), *map(it.generation, ("other:bob", "other:gone"))) for it in files
+        ]
+
+    eventually(lambda: users() == [(True, 0, 2)] * 2, "both have the user, and the higher generation", *sites)
     assert "at most 2 MiB/s" in succeeds("site", "limit", first, "--bandwidth", "2M")
     assert "already active" in refused("failover", first)
     assert "returns to the primary" in refused("failback", second)

@@ -24,6 +24,7 @@ from objstore.authz.iam.directory import (
 from objstore.authz.iam.service import DirectoryChangeRefused
 from objstore.cluster.configuration.record import read_record
 from objstore.core.rate_limits import is_limit_entry
+from objstore.middleware.auth.tempauth.users import GENERATION_LINE
 from objstore.runtime import green
 
 AUTHOR = "the other site"
@@ -47,12 +48,15 @@ class ConfigurationItem:
         found |= {key: text for key, text in known.items() if _is_fixed(key, lines)}
         return {key: text for key, text in found.items() if text}
 
-    def write(self, name: str, before: FieldValues, after: FieldValues) -> None:
+    def write(self, name: str, before: FieldValues, after: FieldValues, *, may_lower: bool = False) -> None:
+        """may_lower: Generations may fall, because this cluster has no grants."""
         changes = {key: after.get(key) for key in before | after if before.get(key) != after.get(key)}
         entries = {key: changes.pop(key) for key in list(changes) if is_limit_entry(key) or key.startswith(ROOT_SECRET)}
         if any(text is not None and not (text.isprintable() and is_valid(key, text)) for key, text in changes.items()):
             raise SiteConflict("the other site has a line that this release does not accept; upgrade this site")
         with locked_replica(self._directory) as replica:
+            own = {} if may_lower else replica.files.credentials().values
+            changes = {key: text for key, text in changes.items() if not _is_lowered(key, own.get(key), text)}
             replica.files.put_credentials(changes)
             lines = replica.files.credentials()
             config = replica.synchronize(AUTHOR, lambda _: changes).config if replica.register else None
@@ -66,6 +70,11 @@ class ConfigurationItem:
 
 def _constant(text: str | None, config: object) -> str | None:
     return text
+
+
+def _is_lowered(key: str, own: str | None, text: str | None) -> bool:
+    """A lower generation would give a new user the grants of a removed one. The next round sends the higher one."""
+    return key.startswith(f"tempauth.{GENERATION_LINE}") and int(text or 0) < int(own or 0)
 
 
 def _is_fixed(key: str, lines: CredentialLines) -> bool:

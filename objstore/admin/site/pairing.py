@@ -5,11 +5,13 @@ from __future__ import annotations
 import secrets
 import ssl
 import time
+from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import replace
 from typing import Any
 from urllib.parse import urlsplit
 
+from objstore.admin.configuration.credentials import is_credential
 from objstore.admin.site import channel
 from objstore.admin.site.buckets import ID_FIELD, NAME_FIELD, AccountItems, BucketItems, with_short_account
 from objstore.admin.site.channel import Message, SiteToken
@@ -25,7 +27,7 @@ from objstore.core.addresses import is_loopback
 from objstore.core.rate_limits import is_limit_entry
 from objstore.core.site import json_digest
 from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, cluster_key
-from objstore.middleware.auth.tempauth.users import option_for
+from objstore.middleware.auth.tempauth.users import GENERATION_LINE, option_for
 from objstore.runtime.disk import presence
 from objstore.wire.identity import cluster_id
 
@@ -33,6 +35,8 @@ INVITATION_S = 3600
 _INVENTORY_S, _JOIN_S = 600.0, 180.0
 _GENERATED = {f"tempauth.{option_for(*user.split(':'))}" for user in BUILT_IN_USERS}
 """Every new cluster has these users. The joining one takes the other's."""
+_KEPT_BY_ACTIVE = {name.partition(".")[2]: "" for name in _GENERATED}
+"""The same users as entries of an inventory, which leaves them out."""
 _NAMES_SHOWN = 20
 
 
@@ -61,7 +65,7 @@ def join(directory: ClusterDirectory, text: str, url: str, authorities: str, aut
     theirs = channel.call(invited, {"do": "inventory"}, _INVENTORY_S, verifies_tls=False)
     invited = replace(invited, authorities=theirs["authorities"])
     with closing(SiteStore(directory)) as store:
-        _refuse_conflicts(_inventory(store), theirs["inventory"])
+        _refuse_conflicts(_with_their_generations(store, theirs["inventory"]), theirs["inventory"])
         if ENCRYPTS_ALL in theirs.get("safeguards", ()):
             take_over_encryption(directory, author)
         # The stamps of an earlier pairing would outrank those of the active site.
@@ -190,7 +194,7 @@ def _keys(store: SiteStore, pairing: SitePairing) -> dict[str, Any]:
 
 
 def _inventory(store: SiteStore) -> dict[str, str]:
-    """Returns a digest of what each name of a user or a bucket stands for."""
+    """Returns a digest of what each name of a user or a bucket stands for, and the lines of generations."""
     lines, iam, buckets = ConfigurationItem(store).read("", {}), IamItems(store), BucketItems(store)
     found: dict[str, object] = {
         name.partition(".")[2]: text
@@ -208,11 +212,29 @@ def _inventory(store: SiteStore) -> dict[str, str]:
             if fields := buckets.read(name, {}):
                 found[name.replace("/", " ", 1)] = fields[ID_FIELD]
                 found |= {f"bucket name {name.rpartition('/')[2]}": account} if NAME_FIELD in fields else {}
-    return {name: json_digest(value) for name, value in found.items()}
+    return {name: str(it) if name.startswith(GENERATION_LINE) else json_digest(it) for name, it in found.items()}
+
+
+def _with_their_generations(store: SiteStore, theirs: dict[str, str]) -> dict[str, str]:
+    """Returns this cluster's inventory. Without buckets and IAM, it first forgets the users that it has removed.
+
+    Nothing is granted to those, and the other cluster can then keep its users of the same names.
+    """
+    ours = _inventory(store)
+    if not all(is_credential(f"tempauth.{name}") or is_credential(f"keymaster.{name}") for name in ours):
+        return ours
+    lines = [GENERATION_LINE + user for user in _removed_there(theirs | _KEPT_BY_ACTIVE, ours) if user not in ours]
+    if not lines:
+        return ours
+    before, after = ({f"tempauth.{name}": each[name] for name in lines if name in each} for each in (ours, theirs))
+    ConfigurationItem(store).write("", before, after, may_lower=True)
+    return _inventory(store)
 
 
 def _refuse_conflicts(ours: dict[str, str], theirs: dict[str, str]) -> None:
-    if names := sorted(name for name in ours if theirs.get(name, ours[name]) != ours[name]):
+    different = {name for name in ours if theirs.get(name, ours[name]) != ours[name]}
+    removed = {*_removed_there(ours, theirs), *_removed_there(theirs | _KEPT_BY_ACTIVE, ours)}
+    if names := sorted(removed | {name for name in different if not name.startswith(GENERATION_LINE)}):
         more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
         if names == [CHOSEN_LINE]:
             raise SiteError(
@@ -223,4 +245,14 @@ def _refuse_conflicts(ours: dict[str, str], theirs: dict[str, str]) -> None:
         raise SiteError(
             f"both clusters have different things under the same name: {shown}{more}; "
             "remove them from one cluster, and repeat the command"
+            + "; a user whose name the other cluster has used before must be removed from both"
+            * bool(removed)
         )
+
+
+def _removed_there(here: dict[str, str], there: dict[str, str]) -> Iterator[str]:
+    """Yields the users whose generation the other cluster has removed. They would lose their grants, or get others."""
+    for name, generation in there.items():
+        user = name.removeprefix(GENERATION_LINE)
+        if user != name and user in here and int(generation) > int(here.get(name, 0)):
+            yield user

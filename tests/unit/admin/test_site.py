@@ -1,6 +1,7 @@
 """The rules of a pair of sites: the merge of ledgers, the fields of IAM directories, the roles and the messages."""
 
 import random
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
@@ -189,3 +190,24 @@ def test_a_site_that_has_run_release_0_4_for_a_while_does_not_count_as_restored(
     ours, theirs = _talk(SiteReport(), SiteReport(), 3)
     ours = replace(ours, contact_count=0, peer_contact_count=0)
     _talk(ours, theirs.after_contact(ours, ACTIVE, 2.0), 2)
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "is_refused"),
+    [
+        pytest.param((False, 1), (False, 2), False, id="both have removed it"),
+        pytest.param((True, 2), (False, 1), False, id="the user is the latest of its name"),
+        pytest.param((True, 1), (False, 1), False, id="the user is the next one there"),
+        pytest.param((True, 1), (True, 1), False, id="the same user"),
+        pytest.param((True, 0), (False, 1), True, id="the other cluster has grants to a removed namesake"),
+        pytest.param((True, 0), (True, 1), True, id="one line stands for two users"),
+    ],
+)
+def test_generations_conflict_only_if_a_user_would_get_another(ours, theirs, is_refused):
+    inventories = [
+        ({"user_a_b": "digest"} if has_user else {}) | ({"generation_user_a_b": str(generation)} if generation else {})
+        for has_user, generation in (ours, theirs)
+    ]
+    for pair in (inventories, inventories[::-1]):
+        with pytest.raises(SiteError, match=": user_a_b;") if is_refused else nullcontext():
+            _refuse_conflicts(*pair)
