@@ -13,6 +13,7 @@ from objstore.admin.configuration.catalog import SettingRefused
 from objstore.admin.configuration.settings import store_entry
 from objstore.admin.reports.stored_buckets import cluster_buckets
 from objstore.admin.users.lookup import UserLookup, look_up_user
+from objstore.admin.users.present_users import PresentUser, present_users
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
@@ -21,6 +22,7 @@ from objstore.core.account_names import full_account, short_account
 from objstore.core.errors import DomainError
 from objstore.core.rate_limits import (
     ACCOUNT,
+    ANY_USER,
     BUCKET,
     KINDS,
     LIMITS_MAX,
@@ -29,14 +31,19 @@ from objstore.core.rate_limits import (
     LimitSubject,
     RateLimit,
     limits_in,
+    user_id_in,
+    with_user_id,
 )
 from objstore.middleware.limits.throttle.table import CHECK_INTERVAL_S
 
 
 def list_limits(directory: ClusterDirectory) -> dict[str, Any]:
     """Returns the `limits`, in which 0 stands for a rate that is not limited."""
-    limits = _limits_of(read_record(directory).config)
-    return {"limits": [subject._asdict() | limit._asdict() for subject, limit in limits.items()]}
+    config = read_record(directory).config
+    limits = _limits_of(config)
+    users = present_users(directory, [subject.name for subject in limits if subject.kind == USER])
+    valid = (subject for subject in limits if not _has_ended(config, subject, users))
+    return {"limits": [subject._asdict() | limits[subject]._asdict() for subject in valid]}
 
 
 def change_limit(
@@ -52,6 +59,9 @@ def change_limit(
         raise SettingRefused(problem)
     subject = _subject(directory, kind, name)
     warnings = _check_user(directory, name) if kind == USER and any(rates.values()) else []
+    users = present_users(directory, [subject.name] * (kind == USER))
+    present = users.get(subject.name)
+    user_id = "" if kind != USER else present.id if present and present.exists else ANY_USER
 
     def value(config: ClusterConfig) -> str | None:
         limits = _limits_of(config)
@@ -59,7 +69,8 @@ def change_limit(
             raise SettingRefused(f"the {kind} {subject.name} has no limit; see: objstore limit list")
         if subject not in limits and len(limits) >= LIMITS_MAX:
             raise SettingRefused(f"the cluster has the maximum of {LIMITS_MAX} limits; remove one first")
-        return limits.get(subject, RateLimit())._replace(**rates).text or None
+        kept = RateLimit() if _has_ended(config, subject, users) else limits.get(subject, RateLimit())
+        return with_user_id(kept._replace(**rates).text, user_id) or None
 
     options = (word for field, rate in rates.items() for word in (f"--{field}", str(rate)))
     result = store_entry(
@@ -72,6 +83,12 @@ def change_limit(
 
 def _limits_of(config: ClusterConfig) -> dict[LimitSubject, RateLimit]:
     return limits_in((name, entry.value) for name, entry in config.entries.items())
+
+
+def _has_ended(config: ClusterConfig, subject: LimitSubject, users: Mapping[str, PresentUser]) -> bool:
+    """Returns whether a limit is that of a removed user."""
+    user_id = user_id_in(config.value(subject.entry_name) or "")
+    return subject.kind == USER and subject.name in users and user_id not in (ANY_USER, users[subject.name].id)
 
 
 def _subject(directory: ClusterDirectory, kind: str, name: str) -> LimitSubject:

@@ -77,6 +77,8 @@ class AccessKey:
     """For the key of a role, a value that changes with its trust policy and the providers that this policy names."""
     stands_for: str = ""
     """For a service account of an owner, that owner as account:user."""
+    counts_as: str = ""
+    """The counted_name() of the user whose limits and usage apply, or "" if that is `user`."""
 
 
 class AccessKeys(Protocol):

@@ -14,6 +14,8 @@ import re
 from collections.abc import Iterable
 from functools import lru_cache
 
+from objstore.core.usage import counted_name
+
 ID_MARK = ":id/"
 """What precedes the ID among a caller's names. No later user or role gets such a name."""
 _NOT = ".not:"
@@ -51,6 +53,20 @@ def generation_in(groups: Iterable[str], user: str) -> int:
     """Reverses generation_groups()."""
     found = (split_generation(group) for group in groups if ID_MARK in group)
     return next((each[1] for each in found if each is not None and each[0] == user), 0)
+
+
+def counted_generation(user: str, generation: int) -> str:
+    """Returns the counted_name() of one generation of account:user."""
+    return counted_name(user, str(generation or ""))
+
+
+@lru_cache(maxsize=4096)
+def counted_caller(groups: str) -> str:
+    """Returns the counted_name() of a REMOTE_USER, or "" if it has no user."""
+    own = groups.split(",")
+    user = next((group for group in own if ":" in group), "")
+    ids = (group.partition(ID_MARK)[2].partition("/")[0] for group in own if ID_MARK in group)
+    return counted_name(user, next(ids, "") if _NOT + user in own else "")
 
 
 @lru_cache(maxsize=4096)

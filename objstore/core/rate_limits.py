@@ -2,15 +2,19 @@
 
 Each limit is an entry of the cluster's configuration (cluster/configuration/document.py):
 
-    limit.user.test:alice            requests=100 bandwidth=10485760
+    limit.user.test:alice            requests=100 bandwidth=10485760 id=2
     limit.account.test               requests=500
     limit.bucket.AUTH_test/photos    bandwidth=1048576
+
+The limit of a user has the ID in its counted_name(), unless that is empty, so that it ends with this user.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from typing import NamedTuple
+
+from objstore.core.usage import counted_name
 
 USER, ACCOUNT, BUCKET = KINDS = ("user", "account", "bucket")
 ENTRY_PREFIX = "limit."
@@ -19,6 +23,8 @@ REQUESTS_MAX = 10**6
 BANDWIDTH_MIN, BANDWIDTH_MAX = 64 << 10, 1 << 40
 """Below the minimum, clients time out while the data in their own socket buffers is still being read."""
 NAME_MAX = 1024
+ANY_USER = "*"
+"""The ID in a limit that was set for a name without a known user. It applies to whoever has that name."""
 
 
 class LimitSubject(NamedTuple):
@@ -66,6 +72,15 @@ class RateLimit(NamedTuple):
         return ""
 
 
+def user_id_in(text: str) -> str:
+    """Returns the ID of the user in an entry's value."""
+    return next((word.removeprefix("id=") for word in text.split() if word.startswith("id=")), "")
+
+
+def with_user_id(text: str, user_id: str) -> str:
+    return f"{text} id={user_id}" if text and user_id else text
+
+
 def is_limit_entry(name: str) -> bool:
     return name.startswith(ENTRY_PREFIX)
 
@@ -79,3 +94,12 @@ def limits_in(entries: Iterable[tuple[str, str | None]]) -> dict[LimitSubject, R
             if kind in KINDS and any(limit := RateLimit.parse(value)):
                 found[LimitSubject(kind, name)] = limit
     return dict(sorted(found.items()))
+
+
+def applied_limits(entries: Iterable[tuple[str, str | None]]) -> dict[LimitSubject, RateLimit]:
+    """Works like limits_in(), but names each user by its counted_name()."""
+    values, found = dict(entries), {}
+    for subject, limit in limits_in(values.items()).items():
+        user_id = user_id_in(values[subject.entry_name] or "")
+        found[subject._replace(name=counted_name(subject.name, user_id.lower()))] = limit
+    return found

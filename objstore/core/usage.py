@@ -10,7 +10,7 @@ from typing import NamedTuple
 OTHER, ANONYMOUS = "(other)", "(anonymous)"
 """The sum of the names beyond the bound, and the user of requests without valid credentials. No real name looks so."""
 CREATOR_SYSMETA = "x-container-sysmeta-objstore-creator"
-"""The percent-encoded account:user who created a bucket."""
+"""The percent-encoded counted_name() of the user who created a bucket."""
 CLASS = "class"
 """The kind of the rows with the stored bytes of each storage class."""
 PERIODS = ("today", "7-days", "30-days", "month", "last-month")
@@ -33,6 +33,20 @@ class StoredSize(NamedTuple):
 
     stored_bytes: int = 0
     objects: int = 0
+
+
+def counted_name(user: str, user_id: str) -> str:
+    """Returns the name under which a user is counted and limited. No user's name has a comma.
+
+    user_id: What tells the user from removed ones of its name: a generation above 0, an ID of IAM, or "".
+    """
+    return f"{user},{user_id}" if user_id else user
+
+
+def split_counted(name: str) -> tuple[str, str]:
+    """Reverses counted_name()."""
+    user, _, user_id = name.partition(",")
+    return user, user_id
 
 
 def day_of(time_s: float) -> int:

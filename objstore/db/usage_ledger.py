@@ -5,6 +5,8 @@
 
 Each kind has a bounded number of names. A new name takes the place of the one that has been idle longest, whose days
 remain. If all have been used today, it counts as OTHER.
+
+The counts until the modification time of usage.damaged are lost. It is an earlier ledger, or empty.
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ class UsageLedger:
     """Methods raise sqlite3.Error, Busy or OSError."""
 
     def __init__(self, path: Path) -> None:
-        self._path = path
+        self._path, self._lost = path, path.with_suffix(".damaged")
 
     def add(
         self, day: int, rows: Mapping[str, Mapping[str, Sequence[int]]], confirmed: Collection[str], names_max: int
@@ -72,8 +74,18 @@ class UsageLedger:
         except sqlite3.Error as error:
             if is_corrupt(error) or is_read_failure(error):
                 with contextlib.suppress(FileNotFoundError):
-                    os.replace(self._path, self._path.with_suffix(".damaged"))
+                    os.replace(self._path, self._lost)
             raise
+
+    def note_if_missing(self) -> None:
+        """Records that a directory which has served requests no longer has their counts."""
+        if not presence.exists(self._path):
+            self._path.parent.mkdir(exist_ok=True)
+            self._lost.touch()
+
+    def lost_until(self) -> int:
+        """Returns the last day whose counts have been lost, or 0."""
+        return day_of(self._lost.stat().st_mtime) if presence.exists(self._lost) else 0
 
     def totals(self) -> UsageRows:
         """Returns counters that never decrease while their name has its place."""

@@ -115,7 +115,7 @@ class SiteRefusals:
             identities = request[IDENTITIES]
             authentication = Authentication(CombinedAccessKeys([identities, identities.external_users]), self._s3)
             signed = authentication.signed(request, query, time.time(), host.bucket)
-            notes.user = signed.key.user
+            notes.user, notes.counts_as = signed.key.user, signed.key.counts_as
         if target.bucket is not None:
             s3 = S3Call(self._pipeline, request, target, query, signed, None, self._s3)
             notes.add_decision({"PATH_INFO": wsgi_of(s3.path(s3.account, s3.bucket, target.key))}, False)

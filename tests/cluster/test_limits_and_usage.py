@@ -189,11 +189,11 @@ def test_an_iam_user_is_limited_also_in_a_role(cluster):
             assert refusal(lambda name: Client(cluster.address, signer).ask("GET", f"/absent/{name}")).code  # noqa: B023
 
 
-def service_account(cluster, user, key_id):
+def service_account(cluster, user, key_id, key="key"):
     """Creates a service account of an owner, as `mc admin user svcacct add` does, and returns its client."""
     fields = json.dumps({"accessKey": key_id, "secretKey": "a-long-secret"}).encode()
-    body = encrypt_body("key", fields, BodyAlgorithm.PBKDF2_AES)
-    assert s3(cluster, user).ask("PUT", "/minio/admin/v3/add-service-account", body).status == 200
+    body = encrypt_body(key, fields, BodyAlgorithm.PBKDF2_AES)
+    assert s3(cluster, user, key).ask("PUT", "/minio/admin/v3/add-service-account", body).status == 200
     return s3(cluster, key_id, "a-long-secret")
 
 
@@ -205,6 +205,47 @@ def test_the_service_accounts_of_an_owner_count_as_the_owner(cluster):
     until(lambda: usage(cluster).get("keyed:fay", {}).get("throttled"), "the refusals are counted")
     until(lambda: usage(cluster)["keyed:fay"]["stored_bytes"] == 70, "the stored bytes are counted")
     assert "keyed:fay+keys" not in usage(cluster)
+
+
+@pytest.mark.parametrize("kind", ["configured", "iam"])
+def test_a_new_user_has_neither_the_limit_nor_the_usage_of_a_removed_namesake(cluster, kind):
+    name, root = "admin:twin" if kind == "iam" else "team:twin", cluster.directory.root
+
+    def add(size_bytes):
+        if kind == "iam":
+            iam(cluster, "CreateUser", UserName="twin")
+            iam(cluster, "PutUserPolicy", UserName="twin", PolicyName="p", PolicyDocument=policy(allow("*")))
+            client = Client(cluster.address, iam(cluster, "CreateAccessKey", UserName="twin").signer)
+        else:
+            cluster.add_user(name, f"key{size_bytes}", ".admin")
+            client = s3(cluster, name, f"key{size_bytes}")
+        until(lambda: client.ask("PUT", f"/{kind}{size_bytes}").status == 200, "the bucket")
+        until(lambda: client.ask("PUT", f"/{kind}{size_bytes}/key", bytes(size_bytes)).status == 200, "the object")
+        return client
+
+    def sizes():
+        rows, columns = usage(cluster), ("received", "stored")
+        return [rows.get(each, {}).get(f"{it}_bytes") for each in (name, f"{name} (removed)") for it in columns]
+
+    first = add(100)
+    done(cluster, "limit", "--user", name, "--requests", 1, "--bandwidth", "1M", action=["set"])
+    refusal(lambda key: first.ask("GET", f"/{kind}100/{key}"))
+    if kind == "iam":
+        iam(cluster, "DeleteAccessKey", UserName="twin", AccessKeyId=first.signer.access)
+        iam(cluster, "DeleteUserPolicy", UserName="twin", PolicyName="p")
+        iam(cluster, "DeleteUser", UserName="twin")
+    else:
+        assert objstore("user", "remove", root, name)[0] == 0
+    second = add(7)
+    assert statuses(lambda key: second.ask("GET", f"/{kind}7/{key}")) == {404}
+    assert name not in done(cluster, "limit", action=["list"])
+    others = [] if kind == "iam" else [service_account(cluster, name, "satwin", "key7")]
+    with limited(cluster, "user", name):
+        assert "MiB" not in done(cluster, "limit", action=["list"])
+        for client in (second, *others):
+            refusal(lambda key: client.ask("GET", f"/{kind}7/{key}"))  # noqa: B023
+    until(lambda: sizes()[1:] == [7, 100, 100] and sizes()[0], "each user has a row")
+    assert usage(cluster)[f"AUTH_{name.partition(':')[0]}/{kind}100"]["creator"] == f"{name} (removed)"
 
 
 def test_a_limit_on_an_access_key_names_its_user_and_one_on_an_unknown_name_warns(cluster):
@@ -302,7 +343,7 @@ def test_usage_is_exact_has_no_invented_names_and_survives_a_restart(cluster):
     bearer = {"Authorization": f"Bearer {metrics_token(load_cluster(cluster.directory.etc).secrets)}"}
     lines = {
         b'objstore_bucket_requests_total{bucket="AUTH_counted/counted"} 13.0',
-        b'objstore_user_stored_bytes{user="counted:carol"} 850.0',
+        b'objstore_user_stored_bytes{id="",user="counted:carol"} 850.0',
     }
     until(lambda: lines <= set(cluster.raw_request("GET", "/metrics", headers=bearer)[2].splitlines()), "the metrics")
 

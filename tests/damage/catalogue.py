@@ -101,7 +101,7 @@ KINDS = (
     # Only the supervisor's processes use these, and test_real_directory.py damages them.
     FileKind("known users", r"etc/users\.json", Scope.NOTHING, 0),
     FileKind("confirmed time", r"(cache|etc)/confirmed-time(\.lock)?", Scope.NOTHING, 0),
-    FileKind("statistics", r"cache/(usage\.db(-\w+)?|requests\.day|records/.+)", Scope.NOTHING, 0),
+    FileKind("statistics", r"cache/(usage\.(db(-\w+)?|damaged)|requests\.day|records/.+)", Scope.NOTHING, 0),
     FileKind("counter", r"cache/counters/[^/]+", Scope.NOTHING, 0),
     FileKind("wake stamp", r"cache/[^/]+/(activity|awake-[^/]+)", Scope.NOTHING, 0),
     FileKind("rsync settings", r"etc/rsyncd(\.conf|\.secrets|-access\.conf|-check\.sh)", Scope.NOTHING, 0),

@@ -4,18 +4,31 @@ from __future__ import annotations
 
 import sqlite3
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.reports.stored_buckets import cluster_buckets
 from objstore.admin.reports.stored_totals import RESPONSE_TIMEOUT_S
+from objstore.admin.users.present_users import present_users
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.state import members
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.cluster import load_cluster
 from objstore.core.policy import Policy
 from objstore.core.rate_limits import BUCKET, USER
-from objstore.core.usage import CLASS, PERIODS, StoredSize, UsageCounts, bounded, date_of, day_of, days_of, summed
+from objstore.core.usage import (
+    CLASS,
+    PERIODS,
+    StoredSize,
+    UsageCounts,
+    bounded,
+    date_of,
+    day_of,
+    days_of,
+    split_counted,
+    summed,
+)
 from objstore.db.connection import Busy
 from objstore.db.usage_ledger import UsageLedger, UsageRows
 
@@ -34,24 +47,33 @@ def cluster_usage(directory: ClusterDirectory, period: str) -> dict[str, Any]:
         directory, lambda client, node: _parsed(client.report(node, f"usage-{period}")), RESPONSE_TIMEOUT_S
     )
     notes = [f"The requests to node {name} are not included: {problem}" for name, problem in others.problems.items()]
-    reports = list(others.good.values())
+    by_node = {f"node {name}": report for name, report in others.good.items()}
     try:
-        reports.append(usage_report(directory, period))
+        by_node["this node"] = _own(directory, period)
     except OSError as error:
         notes.append(f"The requests to this node are not included: {error}")
-    cluster = load_cluster(directory.etc)
+    first_day, last_day = days_of(period, day_of(time.time()))
+    for node, (_, lost_day) in by_node.items():
+        if lost_day >= first_day:
+            notes.append(f"The requests to {node} until {date_of(lost_day)} are incomplete: it has lost counts.")
+    removed_day = day_of(found.removed_s) if (found := members.read(directory.etc)) else 0
+    if removed_day >= first_day:
+        notes.append(f"The requests to removed nodes are not included. The last was removed on {date_of(removed_day)}.")
+    reports, cluster = [rows for rows, _ in by_node.values()], load_cluster(directory.etc)
     if not cluster.usage_names_max:
         notes.append("Requests are not being counted, because the setting usage is off.")
     stored = cluster_buckets(directory)
     counts = {kind: summed(row for each in reports for row in each.get(kind, {}).items()) for kind in (USER, BUCKET)}
-    first_day, last_day = days_of(period, day_of(time.time()))
+    shown = _shown_names(directory, {*counts[USER], *stored.sizes[USER]})
+    users = (summed((shown[name], row) for name, row in each.items()) for each in (counts[USER], stored.sizes[USER]))
+    creators = {bucket: shown[name] for bucket, name in stored.creators.items()}
     return {
         "period": period,
         "first_day": date_of(first_day).isoformat(),
         "last_day": date_of(last_day).isoformat(),
-        "users": _rows(counts[USER], stored.sizes[USER]),
+        "users": _rows(*users),
         "buckets": [
-            row | {"creator": stored.creators.get(row["name"]), "classes": stored.classes.get(row["name"], {})}
+            row | {"creator": creators.get(row["name"]), "classes": stored.classes.get(row["name"], {})}
             for row in _rows(counts[BUCKET], stored.sizes[BUCKET])
         ],
         "classes": _classes(stored.sizes[CLASS], cluster.policies.by_class),
@@ -59,16 +81,23 @@ def cluster_usage(directory: ClusterDirectory, period: str) -> dict[str, Any]:
     }
 
 
-def usage_report(directory: ClusterDirectory, period: str) -> UsageRows:
+def usage_report(directory: ClusterDirectory, period: str) -> dict[str, Any]:
     """Returns the report that this node sends to other nodes. Raises OSError."""
+    rows, lost_day = _own(directory, period)
+    return {**rows, "lost_day": lost_day}
+
+
+def _own(directory: ClusterDirectory, period: str) -> tuple[UsageRows, int]:
+    """Returns this node's counts, and the last day of those that it has lost. Raises OSError."""
+    ledger = UsageLedger(directory.usage_ledger)
     try:
-        rows = UsageLedger(directory.usage_ledger).between(*days_of(period, day_of(time.time())))
+        rows = ledger.between(*days_of(period, day_of(time.time())))
     except (sqlite3.Error, Busy) as error:
         raise OSError(f"{directory.usage_ledger}: {error!r}") from None
-    return {kind: bounded(own, _REPORTED_MAX) for kind, own in rows.items()}
+    return {kind: bounded(own, _REPORTED_MAX) for kind, own in rows.items()}, ledger.lost_until()
 
 
-def _parsed(report: Fields) -> UsageRows:
+def _parsed(report: Fields) -> tuple[UsageRows, int]:
     """Parses the result of usage_report(). Raises BadFields."""
     width = len(UsageCounts._fields)
     try:
@@ -76,9 +105,21 @@ def _parsed(report: Fields) -> UsageRows:
             kind: {name: UsageCounts(*map(int, row[:width])) for name, row in report.object(kind).plain().items()}
             for kind in (USER, BUCKET)
             if kind in report
-        }
+        }, report.number("lost_day")
     except TypeError, ValueError:
         raise BadFields("usage: expected counters for each name") from None
+
+
+def _shown_names(directory: ClusterDirectory, counted: Collection[str]) -> dict[str, str]:
+    """Returns the name of the row for each counted_name(). Only the present user of a name gets that name."""
+    split = {name: split_counted(name) for name in counted}
+    present, shown = present_users(directory, {user for user, _ in split.values()}), {}
+    for name, (user, user_id) in split.items():
+        if user in present:
+            shown[name] = user if user_id == present[user].id else f"{user} (removed)"
+        else:
+            shown[name] = f"{user} ({user_id})" if user_id else user
+    return shown
 
 
 def _classes(sizes: Mapping[str, tuple[int, ...]], mapped: Mapping[str, Policy]) -> list[dict[str, Any]]:

@@ -19,7 +19,7 @@ from objstore.authz.built_in_users import BUILT_IN_USERS
 from objstore.authz.iam.aws_policies import AWS_POLICIES, AWS_POLICY_ARN
 from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.principal import ExternalUser, IamPrincipal
-from objstore.authz.namesakes import ID_MARK, generation_in
+from objstore.authz.namesakes import ID_MARK, counted_generation, generation_in
 from objstore.authz.policy.bindings import bound
 from objstore.authz.policy.condition_keys import PRINCIPAL_TAG
 from objstore.authz.policy.document import ROLE_MARK, UNREADABLE, AccessPolicy
@@ -270,7 +270,8 @@ class IamDirectory:
         values = {"aws:principalarn": (arn,), "aws:username": (self.minio_name(user),), **_tag_values(user)}
         policy = self._policy_of([(USER, user), *((GROUP, self.groups[name]) for name in user.groups)])
         principal = IamPrincipal(self.account, names, arn, policy, self._boundary_of(user), values, is_external=False)
-        return replace(principal, stands_for=user.stands_for, is_bound=user.is_bound)
+        counts_as = user.stands_for and counted_generation(user.stands_for, user.generation)
+        return replace(principal, stands_for=user.stands_for, is_bound=user.is_bound, counts_as=counts_as)
 
     def key_principal(self, user: IamIdentity, key_id: str) -> IamPrincipal:
         """Like user_principal(), with the key's ID, and its policy if it is a service account."""

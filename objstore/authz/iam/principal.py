@@ -41,7 +41,8 @@ class IamPrincipal:
     values: Its condition values, by lower-case key.
     is_external: Whether it is an ExternalUser, who keeps the rights that the auth filter grants.
     key_policy: The policy of the service account that signed, which acts as a second boundary, or None.
-    stands_for: The owner whose service accounts this user holds, or "". Limits and usage count it as that owner.
+    stands_for: The owner whose service accounts this user holds, or "".
+    counts_as: The counted_name() of that owner, as whom limits and usage count this user.
     key_id: The IAM access key that signed, or from which the user's session was made. Otherwise ''.
     is_bound: Whether only grants to its ID apply to it, and none to its name (authz/namesakes.py).
     """
@@ -57,6 +58,7 @@ class IamPrincipal:
     stands_for: str = ""
     key_id: str = ""
     is_bound: bool = False
+    counts_as: str = ""
 
     def decisive(self, request: PolicyRequest) -> PolicyStatement | None:
         """Returns the Deny or the Allow that decides a request, or None if the principal has no permission for it."""
@@ -76,9 +78,9 @@ class IamPrincipal:
 
 
 def represented_user(environ: Mapping[str, Any]) -> str:
-    """Returns the owner, as account:user, whose service account made a request, or ""."""
+    """Returns the counted_name() of the owner whose service account made a request, or ""."""
     principal: IamPrincipal | None = environ.get(PRINCIPAL)
-    return "" if principal is None else principal.stands_for
+    return "" if principal is None else principal.counts_as
 
 
 def user_in(groups: str) -> str:

@@ -5,6 +5,7 @@ The rings change first. A crash in between leaves a member without drives, and r
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -61,7 +62,7 @@ class MemberChanges:
         else:
             rings = self._coordinator.apply(change, expected_version, usage)
         if leaving is not None:
-            self._membership.change(lambda now: now.without_node(leaving.id, key_generation))
+            self._membership.change(lambda now: now.without_node(leaving.id, key_generation, time.time()))
         return rings
 
     def _release_refusals(self, change: Change) -> tuple[str, ...]:

@@ -27,6 +27,7 @@ from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.core.errors import DomainError
+from objstore.db.usage_ledger import UsageLedger
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 
@@ -100,6 +101,7 @@ def install(directory: ClusterDirectory, content: bytes, fs: Fs) -> Path | None:
     draft.mkdir(mode=0o700)
     try:
         extract(content, draft, fs)
+        UsageLedger(directory.usage_ledger).note_if_missing()
         previous = set_aside(directory, fs) if directory.exists else None
         draft.chmod(0o755)
         fs.rename_durable(str(draft), str(directory.etc))

@@ -5,7 +5,7 @@ Every node has the same file. Only the coordinator changes it, and its agent dis
 An address is the exception, which each node changes for itself while it is stopped (cluster/formation/readdressing.py).
 
     {"cluster": 32 hex, "term": 1, "version": 4, "holder": node id, "rsync_port": 6203, "weights_by_size": true,
-     "key_generation": 0, "nodes": [
+     "key_generation": 0, "removed_s": 0, "nodes": [
         {"id": 16 hex, "name": "n1", "zone": "z1", "zone_number": 1, "ip": "10.0.0.1", "agent_port": 6199,
          "fingerprint": SHA-256 of the certificate, "ports": {"object": 6200, "container": 6201, "account": 6202}}]}
 
@@ -75,6 +75,7 @@ class Members:
     began_on_one_machine: If true, the cluster was opened (cluster/formation/opening.py). Its nodes replicate without
     rsync, and a new node receives its data only in automatic steps (cluster/rebalance/spreading.py).
     key_generation: The first generation of the cluster key that no removed node has, or 0 if none has been removed.
+    removed_s: When a node was last removed, in seconds since 1970, or 0.
     """
 
     cluster: str
@@ -86,6 +87,7 @@ class Members:
     weights_by_size: bool = False
     began_on_one_machine: bool = False
     key_generation: int = 0
+    removed_s: int = 0
 
     @property
     def term_and_version(self) -> MembersVersion:
@@ -156,7 +158,7 @@ class Members:
         position = next((i for i, each in enumerate(self.nodes) if each.id == node.id), len(others))
         return replace(self, version=self.version + 1, nodes=(*others[:position], node, *others[position:]))
 
-    def without_node(self, node_id: str, key_generation: int = 1) -> Members:
+    def without_node(self, node_id: str, key_generation: int = 1, now_s: float = 0.0) -> Members:
         """Removes a node, which has no key of this generation. Raises MembersError if it is the coordinator."""
         if node_id == self.holder:
             raise MembersError(
@@ -164,7 +166,7 @@ class Members:
                 "objstore node holder --cluster DIR"
             )
         nodes = tuple(node for node in self.nodes if node.id != node_id)
-        return replace(self, version=self.version + 1, nodes=nodes, key_generation=key_generation)
+        return replace(self, version=self.version + 1, nodes=nodes, key_generation=key_generation, removed_s=int(now_s))
 
     def with_coordinator(self, node_id: str) -> Members:
         """Makes a node the coordinator of the next term. Raises MembersError."""
@@ -307,6 +309,7 @@ def _members(fields: Fields) -> Members:
         weights_by_size="weights_by_size" in fields and fields.truth("weights_by_size"),
         began_on_one_machine="began_on_one_machine" in fields and fields.truth("began_on_one_machine"),
         key_generation=fields.number("key_generation") if "key_generation" in fields else 0,
+        removed_s=fields.number("removed_s") if "removed_s" in fields else 0,
     )
     for what, values in (
         ("id", [node.id for node in members.nodes]),

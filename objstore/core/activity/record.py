@@ -69,7 +69,7 @@ class RequestRecord(NamedTuple):
     detail: What else identifies the action, such as the user that it creates or the name that a failed login claimed.
     items: The further objects that it acted on. They add no requests and no bytes.
     access_log: It is None unless a bucket of the request has an access log.
-    counts_as: For a service account of an owner, that owner, whose usage includes the request. No log shows it.
+    counts_as: The counted_name() of the user whose usage includes the request, or "" for `user`. No log shows it.
     session: The name of the session, if the caller has temporary credentials with one.
     """
 

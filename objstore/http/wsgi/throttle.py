@@ -10,7 +10,7 @@ from objstore.http.wsgi.response import Response
 THROTTLE = "objstore.throttle"
 """The Throttle, which a client's request shares with its subrequests. It is absent unless the cluster has limits."""
 ASSUMED_BY = "objstore.assumed_by"
-"""The user, as account:user, whose access key obtained the role's session that signed this request."""
+"""The counted_name() of the user whose access key obtained the role's session that signed this request."""
 
 
 class Throttle(Protocol):

@@ -17,7 +17,7 @@ from objstore.config.errors import ConfigError
 from objstore.core.activity.record import S3, RequestRecord
 from objstore.core.errors import DomainError
 from objstore.core.rate_limits import BUCKET, USER
-from objstore.core.usage import ANONYMOUS, CLASS, bounded, day_of, summed
+from objstore.core.usage import ANONYMOUS, CLASS, bounded, day_of, split_counted, summed
 from objstore.db.connection import Busy
 from objstore.db.usage_ledger import UsageLedger, UsageRows
 from objstore.http.status import HTTPStatus
@@ -37,7 +37,7 @@ _log = logging.getLogger("objstore.usage")
 
 def _definitions(kind: str) -> tuple[MetricDefinition, ...]:
     """Returns the metrics of a kind, in the order of UsageCounts and then the stored bytes."""
-    name, labels = f"objstore_{kind}", (kind,)
+    name, labels = f"objstore_{kind}", (USER, "id") if kind == USER else (kind,)
     return (
         MetricDefinition(f"{name}_requests_total", "counter", "Requests.", labels),
         MetricDefinition(f"{name}_throttled_total", "counter", "Requests above a limit.", labels),
@@ -166,7 +166,7 @@ class UsageMeter:
             for index, definition in enumerate(definitions[columns]):
                 family = MetricFamily(definition)
                 for name, numbers in own:
-                    family.add(numbers[index], name)
+                    family.add(numbers[index], *(split_counted(name) if kind == USER else [name]))
                 yield family
 
     def _report(self, problem: str) -> None:

@@ -8,7 +8,8 @@ from objstore.authz import swift_acl
 from objstore.authz.bucket_access import ACL, OLD_ACL
 from objstore.authz.check import denial, is_owner
 from objstore.authz.exports import ExportedRead, export_denial
-from objstore.authz.iam.principal import represented_user, user_in
+from objstore.authz.iam.principal import represented_user
+from objstore.authz.namesakes import counted_caller
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.errors import BadRequest, Damaged
 from objstore.core.http.headers import environ_key, title
@@ -130,7 +131,7 @@ class ContainerHandlers:
             return failure(HTTPStatus.CONFLICT)
         default = self._services.cluster.policies.default
         headers.append(container_change.policy(None if policy is None else policy.index, default.index))
-        user = represented_user(environ) or user_in(environ.get(REMOTE_USER) or "")
+        user = represented_user(environ) or counted_caller(environ.get(REMOTE_USER) or "")
         if not user or container.startswith(RESERVED):
             return self._put(request, account, container, headers)
         info = self._infos.container(environ, account, container)

@@ -28,6 +28,7 @@ from objstore.authz.iam.service import (
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
 from objstore.authz.key_tokens import groups_of
 from objstore.authz.link_keys import LinkHolders
+from objstore.authz.namesakes import counted_caller
 from objstore.config.site import SiteFile
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.http.status import HTTPStatus
@@ -178,6 +179,7 @@ class StoredIdentities:
             lambda: session_key,
             trust_digest=trust,
             stands_for=principal.stands_for,
+            counts_as=principal.counts_as or counted_caller(groups_of(principal)),
         )
         cached.keys[key_id] = key
         return key
@@ -317,5 +319,5 @@ def _identify(principal: IamPrincipal, environ: Environ) -> None:
         environ.pop(key, None)
     environ[PRINCIPAL] = principal
     if principal.stands_for:
-        notes_of(environ).counts_as = principal.stands_for
+        notes_of(environ).counts_as = principal.counts_as
     environ[REMOTE_USER] = groups_of(principal)

@@ -149,7 +149,8 @@ class Authentication:
         # IAM has no regions, and its clients always sign for us-east-1.
         content = hashlib.sha256(body).hexdigest()
         key = self._version_4(environ, claim, now_s, content=content, has_region=service != "iam").key
-        notes_of(environ).user = key.user
+        notes = notes_of(environ)
+        notes.user, notes.counts_as = key.user, key.counts_as
         return key
 
     def signed_for_admin(self, environ: Environ, body: bytes, now_s: float) -> AccessKey:
@@ -306,7 +307,7 @@ class Authentication:
             parent = self._find_key(parent_id)
             if parent is None or parent.session_key is None or sessions.fingerprint(parent) != fingerprint:
                 raise S3Error("InvalidToken")
-            return replace(key, identify=partial(_identify_assumed, key, parent.stands_for or parent.user))
+            return replace(key, identify=partial(_identify_assumed, key, parent.counts_as or parent.user))
         return key
 
     def _find_key(self, key_id: str) -> AccessKey | None:

@@ -14,7 +14,7 @@ from functools import partial
 from objstore.authz import key_tokens
 from objstore.authz.evaluation import names_of
 from objstore.authz.iam.directory import IamDirectory
-from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
+from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal, represented_user
 from objstore.authz.iam.sealed_ids import OWNER_BYTES_MAX
 from objstore.authz.iam.service import (
     IDENTITIES,
@@ -23,6 +23,7 @@ from objstore.authz.iam.service import (
     policy_generation,
     principal_of,
 )
+from objstore.authz.namesakes import counted_caller
 from objstore.authz.reasons import ACCOUNT_ADMIN, NO_RULE, describe_reason
 from objstore.authz.s3_acl import owner_of
 from objstore.http.status import HTTPStatus
@@ -110,7 +111,8 @@ class IamEndpoint:
             refused = QueryRefused("InvalidClientTokenId", "The request needs a valid X-Auth-Token.")
             refused.status = HTTPStatus.UNAUTHORIZED
             raise refused
-        notes_of(environ).user = user
+        notes = notes_of(environ)
+        notes.user, notes.counts_as = user, represented_user(probe) or counted_caller(probe.get(keys.REMOTE_USER) or "")
         # The auth filter decides ownership by itself here, so that no Deny can lock an owner out.
         is_owner = probe[keys.AUTHORIZE](Request(probe)) is None and bool(probe.get(keys.OWNER))
         # An account ACL can be withdrawn, so it must not let its users create keys or remove their own policies.

@@ -28,7 +28,7 @@ from objstore.authz.access_keys import AccessKey, AccessKeys, Identify, UserDire
 from objstore.authz.iam.principal import EXTERNAL_USER, ExternalUser
 from objstore.authz.iam.service import IDENTITIES, IdentityService
 from objstore.authz.link_keys import personal_key
-from objstore.authz.namesakes import generation_name, granted_groups, split_generation
+from objstore.authz.namesakes import counted_generation, generation_name, granted_groups, split_generation
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, with_location
@@ -273,6 +273,7 @@ class Tempauth:
             lambda: session_key(self._default_key(), generation_name(key_id, user.generation), secret),
             has_account=self.has_account,
             is_administrator=(user.is_admin or RESELLER_ADMIN in user.groups) and is_permanent,
+            counts_as=counted_generation(user.identity, user.generation),
         )
 
     def has_account(self, name: str) -> bool:
@@ -528,6 +529,7 @@ class Tempauth:
         binding = access_key_binding(key.id, key.secret)
         response = self._new_token(environ, f"{_OF_IAM},{_OF_IAM}", binding, f"$HOST/v1/{quoted(key.account)}")
         response.headers[_USER_HEADER] = quoted(key.user)
+        notes_of(environ).counts_as = key.counts_as
         return response
 
     def _verify_key(self, environ: Environ, member: _Member | None, key: str) -> bool:
@@ -549,6 +551,7 @@ class Tempauth:
 
     def _token_response(self, environ: Environ, member: _Member, binding: str) -> Response:
         user = member.user
+        notes_of(environ).counts_as = counted_generation(user.identity, user.generation)
         # Code that reads a token treats the second group as the user.
         groups = ",".join(dict.fromkeys([user.account, user.identity, *member.groups.split(",")]))
         url = user.storage_url or f"$HOST/v1/{quoted(self._prefixes[0] + user.account)}"

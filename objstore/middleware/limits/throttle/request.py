@@ -11,11 +11,13 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 
 from objstore.authz.evaluation import is_signed_with_account_key
-from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, represented_user, user_in
+from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, represented_user
+from objstore.authz.namesakes import counted_caller
 from objstore.authz.request_parser import visible_container
 from objstore.authz.s3_acl import owner_of
-from objstore.core.rate_limits import ACCOUNT, BUCKET, LimitSubject
+from objstore.core.rate_limits import ACCOUNT, ANY_USER, BUCKET, LimitSubject
 from objstore.core.sizes import describe_size
+from objstore.core.usage import counted_name, split_counted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RAW_TARGET, REMOTE_USER, S3_REQUEST, Environ, client_path_of
 from objstore.http.wsgi.request_notes import notes_of
@@ -181,8 +183,9 @@ def _subjects(groups: str, owner: str, also: str) -> tuple[tuple[str, str], ...]
     """Returns the users and the accounts whose limits apply to a caller.
 
     owner: A Keystone user's project.
-    also: A further user as whom the caller counts, or "".
+    also: The counted_name() of a further user as whom the caller counts, or "".
     """
-    users = [user for user in (user_in(groups), also) if user]
+    users = [user for user in (counted_caller(groups), also) if user]
+    users += [counted_name(split_counted(user)[0], ANY_USER) for user in users]
     accounts = {owner} if owner else {user.partition(":")[0] for user in users}
     return (*map(LimitSubject.of_user, users), *((ACCOUNT, account) for account in sorted(accounts)))

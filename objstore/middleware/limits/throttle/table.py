@@ -10,7 +10,7 @@ from typing import NamedTuple
 from objstore.cluster.configuration.record import FILE_NAME, read_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields
-from objstore.core.rate_limits import LimitSubject, RateLimit, limits_in
+from objstore.core.rate_limits import LimitSubject, RateLimit, applied_limits
 from objstore.daemon.pace import Pacer
 from objstore.runtime.shared_memory.pacing import SharedPacing
 
@@ -60,7 +60,7 @@ class LimitFile:
             seen = status.st_ino, status.st_mtime_ns, status.st_size
             if seen != self._seen:
                 config = read_record(self._directory).config
-                limits = limits_in((name, entry.value) for name, entry in config.entries.items())
+                limits = applied_limits((name, entry.value) for name, entry in config.entries.items())
                 self._allowances, self._seen, self._problem = allowances_of(limits, self._shared), seen, ""
         except FileNotFoundError:
             self._allowances, self._seen = {}, None

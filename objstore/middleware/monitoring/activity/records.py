@@ -7,6 +7,7 @@ from functools import lru_cache
 from typing import Any
 from urllib.parse import parse_qsl, unquote
 
+from objstore.authz.namesakes import counted_caller
 from objstore.authz.operation import S3Request
 from objstore.authz.reasons import BUCKET_ACL, NO_RULE, OBJECT_ACL, describe_reason
 from objstore.core.activity.actions import BUCKET, OBJECT, SERVICE, s3_action, s3_selector, swift_action
@@ -96,7 +97,7 @@ def record_of(
         detail[:_PATH_MAX],
         tuple(_item(each, notes.decisions) for each in notes.items) if notes.items else (),
         access_log and access_log._replace(by_acl=_allowed_by_acl(notes.decisions)),
-        notes.counts_as,
+        notes.counts_as or (counted_caller(groups) if not notes.user else ""),
         notes.session,
     )
 

@@ -58,8 +58,8 @@ def test_failed_requests_count_for_a_known_bucket_and_names_stay_text_in_a_scrap
         'objstore_bucket_requests_total{bucket="AUTH_a/b"} 3.0',
         'objstore_bucket_throttled_total{bucket="AUTH_a/b"} 1.0',
         'objstore_bucket_stored_bytes{bucket="AUTH_a/b"} 100.0',
-        'objstore_user_received_bytes_total{user="a:u"} 5.0',
-        'objstore_user_sent_bytes_total{user="a:\\"x\\"\\n?"} 7.0',
+        'objstore_user_received_bytes_total{id="",user="a:u"} 5.0',
+        'objstore_user_sent_bytes_total{id="",user="a:\\"x\\"\\n?"} 7.0',
     } <= set(lines)
 
 
