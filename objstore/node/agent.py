@@ -19,7 +19,7 @@ from objstore.admin.reports.progress_monitor import partition_sizes_report
 from objstore.admin.reports.request_history import day_report
 from objstore.admin.reports.stored_buckets import buckets_report
 from objstore.admin.reports.stored_totals import totals_report
-from objstore.admin.reports.usage import usage_report
+from objstore.admin.usage import usage_report
 from objstore.admin.users import token_keys
 from objstore.admin.users.propagation import apply_access_keys, apply_user_change
 from objstore.cluster.activity.node_records import NodeRecords

@@ -13,7 +13,9 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_layer import listings
@@ -52,6 +54,7 @@ class VersionFormat(NamedTuple):
     snapshot_reader: type[SnapshotReader]
     merge: Callable[[MergeSteps], VersionMerge]
     finder: Callable[[StoredReader], VersionFinder]
+    mark_hidden: Callable[[BoundStore, ClientPath, float], None]
 
 
 _NATIVE = VersionFormat(
@@ -68,6 +71,7 @@ _NATIVE = VersionFormat(
     snapshot_reader=EntrySnapshotReader,
     merge=EntryMerge,
     finder=EntryFinder,
+    mark_hidden=requests.mark_hidden,
 )
 _SWIFT = VersionFormat(
     get=reads.get,
@@ -83,6 +87,7 @@ _SWIFT = VersionFormat(
     snapshot_reader=SnapshotReader,
     merge=LinkMerge,
     finder=LinkFinder,
+    mark_hidden=lambda store, key, expired_before_s: None,
 )
 
 

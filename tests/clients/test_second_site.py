@@ -165,9 +165,7 @@ def test_pairing_is_refused_with_itself_with_different_namesakes_and_with_a_used
 
     def users():
         files = [UserFile.open(each.directory.proxy_conf, Fs()) for each in sites]
-        return [
-            (bool(it.line("other", "bob")), *map(it.generation, ("other:bob", "other:gone"))) for it in files
-        ]
+        return [(bool(it.line("other", "bob")), *map(it.generation, ("other:bob", "other:gone"))) for it in files]
 
     eventually(lambda: users() == [(True, 0, 2)] * 2, "both have the user, and the higher generation", *sites)
     assert "at most 2 MiB/s" in succeeds("site", "limit", first, "--bandwidth", "2M")

@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from objstore.admin.reports.usage import cluster_usage
+from objstore.admin.usage import cluster_usage
 from objstore.cli.cluster.arguments import add_cluster, existing_directory
 from objstore.cli.cluster.console_login import console_of
 from objstore.cli.cluster.status import table

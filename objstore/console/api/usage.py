@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from objstore.admin import rate_limits
-from objstore.admin.reports.usage import cluster_usage
+from objstore.admin.usage import cluster_usage
 from objstore.cluster.strict_json import BadFields
 from objstore.console.api.request import AdminRequest
 from objstore.core.rate_limits import NAME_MAX, RateLimit

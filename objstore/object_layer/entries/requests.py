@@ -12,6 +12,7 @@ from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.entries import HIDDEN, LATEST_MARKER, SHOWN_HIDDEN
 from objstore.core.errors import BadRequest
 from objstore.core.imported_ids import imported_header
+from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, PROMOTE, VERSION_ID, is_deleted, parse_id, with_id
 from objstore.http.status import HTTPStatus
@@ -19,6 +20,7 @@ from objstore.http.wsgi.environ import EntryTerms
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access import requested_locks
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import ExactCopy
 from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
 from objstore.object_access.order import Exactly, Replicating
@@ -31,7 +33,7 @@ from objstore.object_access.permissions import (
     write_denial,
 )
 from objstore.object_access.request import ObjectRequest, is_enabled
-from objstore.object_access.store import ObjectStore, Written, is_gone, written_time
+from objstore.object_access.store import Applied, ObjectStore, Written, is_gone, written_time
 from objstore.object_access.subrequests import as_marker, with_version
 from objstore.object_access.terms import WriteTerms
 from objstore.object_layer.entries import restore, sharing
@@ -166,20 +168,25 @@ def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     return _for_swift(response, request, NULL) if request.version_id else response
 
 
-def mark_hidden(key: KeyEntries, expired_before_s: float) -> None:
+def mark_hidden(store: BoundStore, path: ClientPath, expired_before_s: float) -> None:
     """Adds a delete marker if a key's latest version is hidden, unless it has expired after that time."""
 
+    def is_hidden() -> bool:
+        current = key.current()
+        return not (current.is_there or LATEST_MARKER in current.headers)
+
     def check() -> None:
-        if (current := key.current()).is_there or LATEST_MARKER in current.headers:
+        if not is_hidden():
             raise OperationRefused(page(HTTPStatus.PRECONDITION_FAILED))
 
+    key = KeyEntries(store, path)
     latest = next(key.entries(is_brief=True), None)
     if latest is None or latest.is_marker:
         return
     hidden = key.stored(None if latest.is_null else Timestamp.parse(latest.id)).headers.get(SHOWN_HIDDEN)
     if hidden and not (hidden.isdigit() and int(hidden) > expired_before_s):
-        result = key.store.delete(key.path, terms=WriteTerms(check, entry=EntryTerms(is_version=True)))
-        if not result.response.is_success and result.response.status != HTTPStatus.PRECONDITION_FAILED:
+        result = store.delete(path, terms=WriteTerms(check, entry=EntryTerms(is_version=True)))
+        if not isinstance(result, Applied) and is_hidden():
             raise StoreUnavailable("The delete marker could not be stored.")
 
 

@@ -21,8 +21,6 @@ from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.request import ObjectRequest, as_call
 from objstore.object_access.store import ObjectStore
-from objstore.object_layer.entries.key import KeyEntries
-from objstore.object_layer.entries.requests import mark_hidden
 from objstore.object_layer.formats import format_of
 from objstore.object_layer.replicas.stored_reader import StoredReader, VersionFinder
 from objstore.object_layer.service import ObjectService
@@ -56,8 +54,7 @@ class LocalSource:
     def mark_hidden(self, key: str, expired_before_s: float) -> None:
         """Gives a key whose latest version is hidden a delete marker, which unlike that attribute is replicated."""
         with self._reader(key, with_bodies=False) as reader:
-            if reader.request.info.has_entries:
-                mark_hidden(KeyEntries(reader.store, reader.request.path), expired_before_s)
+            format_of(reader.request.info).mark_hidden(reader.store, reader.request.path, expired_before_s)
 
     def _found(self, key: str, find: Callable[[VersionFinder], _Found], *, with_bodies: bool) -> _Found:
         """Calls find() in the key's current format, and again if a conversion has reached the key meanwhile."""

@@ -8,7 +8,7 @@ from sqlite3 import Error
 import pytest
 
 from objstore.admin.fan_out import NodeResponses
-from objstore.admin.reports.usage import cluster_usage
+from objstore.admin.usage import cluster_usage
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery import restore
 from objstore.cluster.state import members
@@ -29,8 +29,8 @@ def notes(directory, period="7-days"):
 
 
 def test_a_removed_node_is_noted_in_the_periods_that_began_before(directory, monkeypatch):
-    for module in ("usage", "stored_buckets"):
-        monkeypatch.setattr(f"objstore.admin.reports.{module}.query_other_nodes", lambda *_: NodeResponses())
+    for module in ("usage", "reports.stored_buckets"):
+        monkeypatch.setattr(f"objstore.admin.{module}.query_other_nodes", lambda *_: NodeResponses())
     members.write(directory.etc, make_members(), Fs())
     assert notes(directory) == ""
     members.write(directory.etc, make_members().without_node(make_member(3).id, 1, time.time() - 3 * 86_400), Fs())
