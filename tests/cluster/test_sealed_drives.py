@@ -14,6 +14,7 @@ from objstore.cluster.recovery.etc_files import contents_of
 from objstore.cluster.recovery.recovery_key import read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.config.cluster import load_cluster
+from tests.promises.releases import is_in_history
 from tests.support.cluster import objstore
 from tests.support.minio_start import DEFAULT_ROOT, Container
 
@@ -129,12 +130,11 @@ def test_the_drives_of_release_0_6_lose_the_root_password(container, tmp_path, e
 @pytest.fixture(scope="module")
 def earlier_program(tmp_path_factory):
     """The command of release 0.6, with today's libraries."""
-    folder = tmp_path_factory.mktemp("earlier")
-    files = subprocess.run(
-        ["git", "archive", RELEASE_0_6, "objstore"], cwd=Path(__file__).parents[2], capture_output=True
-    )
-    if files.returncode:
+    if not is_in_history(RELEASE_0_6):
         pytest.skip("this checkout lacks the history")
+    folder = tmp_path_factory.mktemp("earlier")
+    command = ["git", "archive", RELEASE_0_6, "objstore"]
+    files = subprocess.run(command, cwd=Path(__file__).parents[2], stdout=subprocess.PIPE, check=True)
     subprocess.run(["tar", "-xf", "-", "-C", folder], input=files.stdout, check=True)
     program = folder / "run"
     program.write_text(f'#!/bin/sh\ncd {folder} && exec {sys.executable} -m objstore.cli.main "$@"\n')

@@ -51,6 +51,11 @@ class LocalSource:
 
         return self._found(key, find, with_bodies=self._with_bodies)
 
+    def mark_hidden(self, key: str, expired_before_s: float) -> None:
+        """Gives a key whose latest version is hidden a delete marker, which unlike that attribute is replicated."""
+        with self._reader(key, with_bodies=False) as reader:
+            format_of(reader.request.info).mark_hidden(reader.store, reader.request.path, expired_before_s)
+
     def _found(self, key: str, find: Callable[[VersionFinder], _Found], *, with_bodies: bool) -> _Found:
         """Calls find() in the key's current format, and again if a conversion has reached the key meanwhile."""
         for _ in range(_FORMAT_ATTEMPTS):
