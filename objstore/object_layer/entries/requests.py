@@ -184,7 +184,8 @@ def mark_hidden(store: BoundStore, path: ClientPath, expired_before_s: float) ->
     if latest is None or latest.is_marker:
         return
     hidden = key.stored(None if latest.is_null else Timestamp.parse(latest.id)).headers.get(SHOWN_HIDDEN)
-    if hidden and not (hidden.isdigit() and int(hidden) > expired_before_s):
+    expiry = (hidden or "").removesuffix(".00000")  # Only an expiry has whole seconds.
+    if hidden and not (expiry.isdigit() and int(expiry) > expired_before_s):
         result = store.delete(path, terms=WriteTerms(check, entry=EntryTerms(is_version=True)))
         if not isinstance(result, Applied) and is_hidden():
             raise StoreUnavailable("The delete marker could not be stored.")
