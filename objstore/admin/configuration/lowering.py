@@ -46,7 +46,7 @@ class LoweringUnfinished(DomainError):
         listed = "; ".join(f"{name}: {problem}" for name, problem in sorted(problems.items()))
         super().__init__(
             f"the setting is stored, but some drives may still have data of format {CHECKSUMS_FORMAT} ({listed}); "
-            "do not start an earlier release or Swift yet; resolve that, and repeat the command"
+            "do not start Swift yet; resolve that, and repeat the command"
         )
 
 

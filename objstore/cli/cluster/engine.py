@@ -34,7 +34,7 @@ from objstore.runtime.process import lock
 EXAMPLE = """\
 engines:
   packed   small objects are stored in a few large files on each drive (the default of new clusters)
-  files    every object is a file in Swift's layout, which Swift and earlier releases can read
+  files    every object is a file in Swift's layout, which Swift can read
 
 example:
   objstore engine                            show the engine of each policy, and the progress of a conversion
