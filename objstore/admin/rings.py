@@ -10,14 +10,13 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
-from objstore.cluster.agent.admission import address_of
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_servers, scan_servers
 from objstore.cluster.rebalance.changes import NodeAddress
 from objstore.cluster.rebalance.coordinator import Planner, RingCoordinator
 from objstore.cluster.rebalance.local_drives import DriveInspection, LocalDrives
-from objstore.cluster.rebalance.node_addresses import of_servers
+from objstore.cluster.rebalance.node_addresses import address_of, of_servers
 from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.cluster.rebalance.usage import measure_usage
 from objstore.cluster.setup.drives import DriveError

@@ -7,37 +7,41 @@ That is the case before the node starts, when its servers would admit a node tha
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Callable
 from dataclasses import replace
 
-from objstore.cluster.agent.client import connect, is_multi_node
-from objstore.cluster.agent.key_catch_up import TIMEOUT_S, KeyCatchUp
+from objstore.cluster.agent.client import connect, is_multi_node, key_catch_up_of
+from objstore.cluster.agent.key_catch_up import TIMEOUT_S, RemovedMember
 from objstore.cluster.agent.rpc import peer_of
-from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.trust.channel import ChannelError, exchange
-from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.core.errors import DomainError
 from objstore.node.formation import in_child_process
 from objstore.runtime import green
-from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process.worker import Program, Worker
 
 _POLL_S = 5.0
 _log = logging.getLogger("objstore.agent")
 
 
-def fetch_key_before_start(directory: ClusterDirectory, warn: Callable[[str], None]) -> bool:
-    """Returns False if the node was told to stop meanwhile. The supervisor must have no threads, so a child asks."""
+def fetch_key_before_start(directory: ClusterDirectory, warn: Callable[[str], None]) -> int | None:
+    """Returns EX_CONFIG if the node has been removed, and None if it was told to stop meanwhile.
+
+    The supervisor must have no threads, so a child asks.
+    """
 
     def run() -> int:
         try:
-            _fetch(directory)
+            key_catch_up_of(directory).fetch()
+        except RemovedMember as error:
+            warn(f"{directory.root}: {error}")
+            return os.EX_CONFIG
         except (DomainError, OSError) as error:
             warn(f"warning: cannot confirm the cluster key: {error}")
         return 0
 
-    return not is_multi_node(directory) or in_child_process(run) is not None
+    return in_child_process(run) if is_multi_node(directory) else 0
 
 
 def with_key_follower(program: Program, directory: ClusterDirectory) -> Program:
@@ -68,9 +72,4 @@ def _fetch_without_agent(directory: ClusterDirectory) -> None:
     try:
         exchange(peer_of(connect(directory).me), "GET", "/healthcheck", {}, b"", timeout_s=TIMEOUT_S)
     except ChannelError:
-        _fetch(directory)
-
-
-def _fetch(directory: ClusterDirectory) -> None:
-    etc, fs = directory.etc, Fs()
-    KeyCatchUp(etc, own_membership(etc, fs)[0], ClusterKeyStore(etc, fs)).fetch()
+        key_catch_up_of(directory).fetch()

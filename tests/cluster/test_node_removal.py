@@ -79,7 +79,11 @@ def test_a_removed_peer_is_locked_out_without_a_failed_request_and_returns_with_
         third.stop()
         assert first.objstore("node", "rotate-key", root)[0] == 0
         assert removed.raw_request("GET", "/auth/v1.0")[0] == 503
+        code, _, error = removed.objstore("status", "--cluster", removed.directory.root)
+        assert code == 1 and "this node has been removed from the cluster" in error
         removed.stop()
+        code, _, error = removed.objstore("up", removed.directory.root)
+        assert code == 78 and "this node has been removed from the cluster" in error
         until(lambda: "settled" in key_of(first), "the rotation")
         third.start()
         assert key_of(third) == key_of(first)

@@ -20,11 +20,11 @@ from pathlib import Path
 from unittest.mock import patch
 
 from objstore.client.exchange import BoundedResponse, exchange_once
-from objstore.cluster.agent.admission import address_of
 from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.rebalance import foreign_nodes
 from objstore.cluster.rebalance.changes import AddDrives, NewDrive
 from objstore.cluster.rebalance.coordinator import RingCoordinator
+from objstore.cluster.rebalance.node_addresses import address_of
 from objstore.cluster.setup import drives
 from objstore.cluster.setup.new_rings import WEIGHT, NewNode, RingPlan, devices_of, first_builder
 from objstore.cluster.state.members import ClusterMember, Members

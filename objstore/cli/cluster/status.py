@@ -6,7 +6,7 @@ import argparse
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -17,8 +17,11 @@ from objstore.admin.reports.request_history import cluster_day
 from objstore.cli.cluster.arguments import add_cluster, existing_directory, supervisor_response
 from objstore.cli.cluster.status_summary import diagnosis_lines, headline, inventory_lines, is_outage, release_lines
 from objstore.cli.recon.numbers import format_bytes
-from objstore.cli.terminal import FAILED, OK, Terminal
+from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
+from objstore.cluster.agent.client import is_multi_node, key_catch_up_of
+from objstore.cluster.agent.key_catch_up import NotAMember
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.diagnosis import OUTAGE
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.cluster.health.wording import with_short_accounts
 from objstore.cluster.status.changes import change_lines
@@ -28,6 +31,7 @@ from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.status.progress import progress_lines
 from objstore.cluster.status.verification import verification_lines
 from objstore.core.account_names import short_account
+from objstore.core.errors import DomainError
 from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
 from objstore.daemon.pass_ import FAILURES
@@ -110,7 +114,18 @@ def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Statu
 def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
     supervisor = supervisor_response(directory, {"do": "status"})
     report: Mapping[str, Any] = result_of(partial(cluster_report, directory, supervisor))
+    if report["health"] == OUTAGE and is_multi_node(directory):
+        _require_membership(directory)
     return report
+
+
+def _require_membership(directory: ClusterDirectory) -> None:
+    """To a removed node all others look unreachable, and the report's advice for that would be wrong."""
+    with suppress(DomainError, OSError):  # The report names a file that cannot be used.
+        try:
+            result_of(key_catch_up_of(directory).require_membership)
+        except NotAMember as error:
+            raise CommandError(f"{directory.root}: {error}", code=FAILED) from None
 
 
 def _day(directory: ClusterDirectory) -> tuple[Sequence[Mapping[str, Any]], Sequence[str]]:

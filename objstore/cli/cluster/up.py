@@ -196,9 +196,11 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, declaration: Declara
     _move_addresses(directory, arguments)
     has_daemons, has_console = not arguments.no_daemons, not arguments.no_console
     has_addresses = wait_for_addresses(directory, terminal, has_console=has_console)
-    if not (has_addresses and fetch_key_before_start(directory, terminal.report_problem)):
+    if (code := fetch_key_before_start(directory, terminal.report_problem) if has_addresses else None) is None:
         terminal.say_if_open("stopped before the node had started")
         return OK
+    if code == EX_CONFIG:
+        return code
     _check_drives(directory, arguments, terminal)
     if has_console:
         _make_console(directory, arguments, terminal)

@@ -16,9 +16,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
-from objstore.cluster.rebalance.changes import AddDrives, NewDrive, NodeAddress
+from objstore.cluster.rebalance.changes import AddDrives, NewDrive
 from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
+from objstore.cluster.rebalance.node_addresses import address_of
 from objstore.cluster.setup.drive_weights import WEIGHT_MAX
 from objstore.cluster.setup.node_layout import SharedSecrets, read_shared_secrets
 from objstore.cluster.state import members as members_file
@@ -234,11 +235,6 @@ def check_host_name(applicant: Applicant, members: Members, view: ClusterView) -
             f"{applicant.ip}: the release of {', '.join(old)} is too old for a node with a host name; upgrade objstore "
             "there, and repeat the command"
         )
-
-
-def address_of(node: ClusterMember) -> NodeAddress:
-    """Returns the address by which changes refer to a member."""
-    return NodeAddress(node.name, node.ip, *(node.ports[kind] for kind in STORAGE_KINDS))
 
 
 def _member(applicant: Applicant, members: Members) -> ClusterMember:

@@ -185,6 +185,7 @@ _STATUS: dict[type[Exception], int] = {
     NotSigned: HTTPStatus.UNAUTHORIZED,
     UnknownKey: HTTPStatus.FORBIDDEN,
     key_catch_up.NotAMember: HTTPStatus.FORBIDDEN,
+    key_catch_up.RemovedMember: HTTPStatus.GONE,
     TokenRefused: HTTPStatus.FORBIDDEN,
     TooManyGuesses: HTTPStatus.TOO_MANY_REQUESTS,
     NotCoordinator: HTTPStatus.CONFLICT,

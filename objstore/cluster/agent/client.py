@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from objstore.cluster.agent.authority import request_certificates
+from objstore.cluster.agent.key_catch_up import KeyCatchUp
 from objstore.cluster.agent.rpc import (
     PLAN_S,
     REQUEST_TIMEOUT_S,
@@ -196,6 +197,12 @@ def connect(directory: ClusterDirectory) -> CoordinatorClient:
     assert membership.me is not None, "found by its certificate"
     calls = AgentRpc(ClusterKeyStore(directory.etc, Fs()).signing, membership.node_id)
     return CoordinatorClient(membership.members, membership.me, calls)
+
+
+def key_catch_up_of(directory: ClusterDirectory) -> KeyCatchUp:
+    """Returns the KeyCatchUp for a process other than the node's agent. Raises as connect() does."""
+    etc, fs = directory.etc, Fs()
+    return KeyCatchUp(etc, own_membership(etc, fs)[0], ClusterKeyStore(etc, fs))
 
 
 def is_multi_node(directory: ClusterDirectory) -> bool:

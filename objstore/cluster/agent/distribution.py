@@ -184,10 +184,10 @@ class Distribution:
         """Returns the ids of the nodes that did not respond in the last round."""
         return [node_id for node_id, reply in self._replies.items() if reply.is_silent]
 
-    def with_other_key(self) -> list[ClusterMember]:
-        """Returns the nodes that refused the coordinator's key in the last round."""
-        replies, nodes = self._replies, self._membership.members.nodes
-        return [node for node in nodes if replies.get(node.id, _NodeReply()).has_other_key]
+    def refusing(self) -> list[ClusterMember]:
+        """Returns the nodes that refused the coordinator's key, or anything that it sent, in the last round."""
+        replies = ((node, self._replies.get(node.id, _NodeReply())) for node in self._membership.members.nodes)
+        return [node for node, reply in replies if reply.has_other_key or (reply.problem and not reply.is_silent)]
 
     def key_versions(self) -> dict[str, KeyVersion]:
         """Returns the key version that each node last reported, by node id. Nodes that never responded are omitted."""

@@ -94,8 +94,10 @@ class KeyRotation:
         """Returns the names of the nodes for whose confirmation the current phase waits."""
         generation, now_s = self._keys.current.generation, self._monotonic()
         is_overdue = now_s - self._noticed_s.setdefault(generation, now_s) >= ABSENCE_S
-        # A node that has confirmed any phase has the new key, with which its servers reach all others.
-        excused = {node for node in silent if is_overdue or reported.get(node, (-1, 0))[0] >= generation}
+        took_part = {node for node in silent if reported.get(node, (-1, 0))[0] >= generation}
+        # Such a node has the new key, with which its servers reach all others, so it delays no phase. But it may only
+        # be slow, and then accepts the old key until it has confirmed the last one.
+        excused = (set(silent) if is_overdue else took_part) if self.is_under_way else set(silent) - took_part
         return [name for name in self.lagging(members, reported) if members.named(name).id not in excused]
 
     def lagging(self, members: Members, reported: Mapping[str, KeyVersion]) -> list[str]:

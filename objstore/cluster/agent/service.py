@@ -75,6 +75,7 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust import certificate, join_token
 from objstore.cluster.trust.cluster_key import TEXT_MAX, ClusterKeyStore, KeyFileError, RotationPhase
 from objstore.cluster.trust.cluster_key import parse as parse_key
+from objstore.cluster.trust.live_traffic import RECENT_S
 from objstore.cluster.trust.signature import Verifier
 from objstore.cluster.trust.token_store import TokenStore
 from objstore.config.errors import ConfigError
@@ -176,7 +177,7 @@ class Agent:
         self._rotation = KeyRotation(
             keys, membership.node_id, self._revoke_tokens, lambda: self._admission.is_expecting, clock.monotonic
         )
-        self.key_catch_up = KeyCatchUp(directory.etc, membership, keys)
+        self.key_catch_up = KeyCatchUp(directory.etc, membership, keys, self._repeat_removals)
         self.authority = AuthorityCustody(directory, membership, calls, fs, clock)
         self._distribution = Distribution(
             membership,
@@ -232,9 +233,11 @@ class Agent:
     def _advance_key(self, members: members_file.Members) -> bool:
         return self._rotation.go_on(members, self._distribution.key_versions(), self._distribution.silent())
 
+    def _awaited(self, members: members_file.Members) -> list[str]:
+        return self._rotation.awaited(members, self._distribution.key_versions(), self._distribution.silent())
+
     def _awaited_for_key(self, members: members_file.Members) -> str:
-        awaited = self._rotation.awaited(members, self._distribution.key_versions(), self._distribution.silent())
-        return ", ".join(awaited) or "a joining node"
+        return ", ".join(self._awaited(members)) or "a joining node"
 
     def announce(self) -> None:
         """Notifies the coordinator that this node has started, so that it runs a round immediately.
@@ -322,16 +325,25 @@ class Agent:
         give_up_s = time.monotonic() + REVOCATION_S
         while True:
             with self._as_coordinator() as members:
-                if not self._rotation.admits_removed_node(members):
-                    return
-                if self._advance_key(members):
-                    continue
+                if self._rotation.admits_removed_node(members):
+                    if self._advance_key(members):
+                        continue
+                elif not self._awaited(members):
+                    break
                 if time.monotonic() >= give_up_s:
                     raise RemovalUnfinished(
                         f"{name} was removed, but keeps its access until {self._awaited_for_key(members)} has stored "
                         "the new cluster key; the ring coordinator keeps trying"
                     )
             time.sleep(_REVOCATION_POLL_S)
+        time.sleep(RECENT_S)  # Open connections are checked against the key at this interval.
+
+    def _repeat_removals(self, node_ids: Sequence[str]) -> None:
+        with self._changing:
+            members = self.membership.require_coordinator()
+            generation = self._rotation.next_generation(members, self._distribution.key_versions())
+            self._changes.repeat_removals(node_ids, generation)
+        self.wake()
 
     def create_policy(self, body: bytes) -> bytes:
         """Creates the ring of the policy in a body {"policy": "cold:4+2", "drives": []}, and returns {"index"}."""
@@ -425,7 +437,7 @@ class Agent:
     def follow_key(self) -> None:
         """Fetches the cluster key if this node may have missed a rotation. Raises DomainError or OSError."""
         if self.membership.is_coordinator:
-            if refusing := self._distribution.with_other_key():
+            if refusing := self._distribution.refusing():
                 self.key_catch_up.fetch(refusing)
         elif self._received is None or self._clock.monotonic() - self._received[0] > 2 * ROUND_EVERY_S:
             if self.key_catch_up.fetch():

@@ -5,27 +5,31 @@ The rings change first. A crash in between leaves a member without drives, and r
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import logging
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from objstore.cluster.rebalance.changes import Change, NodeAddress, RaisePower, RemoveNode
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.rebalance.node_addresses import devices_of
+from objstore.cluster.rebalance.node_addresses import address_of, devices_of
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.rebalance.power_growth import release_refusals
 from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RING_SUFFIX, RingSet
+from objstore.core.errors import DomainError
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk import presence
 
 _ACCESS_NOTE = (
     "{name} loses its access, because the cluster key is replaced; it can return only with a new token, but keeps the "
-    "secrets that it has seen, such as users' keys"
+    "secrets that it has seen, such as users' keys; a node that is down or cut off accepts it until it reaches another"
 )
+_log = logging.getLogger("objstore.agent")
 
 
 class MemberChanges:
@@ -63,6 +67,18 @@ class MemberChanges:
         if leaving is not None:
             self._membership.change(lambda now: now.without_node(leaving.id, key_generation))
         return rings
+
+    def repeat_removals(self, node_ids: Sequence[str], key_generation: int) -> None:
+        """Removes nodes that an earlier coordinator has removed without this one's knowledge."""
+        for node_id in node_ids:
+            if (node := self._membership.members.by_id(node_id)) is not None:
+                _log.warning("repeating the removal by an earlier coordinator node=%s", node.name)
+                try:
+                    change = RemoveNode(address_of(node), is_lost=True)
+                    self._coordinator.apply(change, self._coordinator.version(), DriveUsage())
+                except (ChangeRefused, DomainError) as error:  # It must lose its access in any case.
+                    _log.error("the drives of the removed node=%s stay in the rings: %s", node.name, error)
+            self._membership.change(partial(Members.without_node, node_id=node_id, key_generation=key_generation))
 
     def _release_refusals(self, change: Change) -> tuple[str, ...]:
         return tuple(release_refusals(self._facts())) if self._facts and isinstance(change, RaisePower) else ()

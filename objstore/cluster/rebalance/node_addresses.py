@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
 from objstore.cluster.rebalance.changes import NodeAddress
+from objstore.cluster.state.members import ClusterMember
 from objstore.ring.model import Device, Ring
 from objstore.runtime.net.listen import format_address
 
@@ -25,6 +27,11 @@ def of_servers(servers: Iterable[ServerFile]) -> dict[str, NodeAddress]:
         for name, kinds in found.items()
         if len(kinds) == 3
     }
+
+
+def address_of(node: ClusterMember) -> NodeAddress:
+    """Returns the address by which changes refer to a member."""
+    return NodeAddress(node.name, node.ip, *(node.ports[kind] for kind in STORAGE_KINDS))
 
 
 def devices_of(ring: Ring, kind: str, node: NodeAddress) -> list[Device]:

@@ -5,13 +5,13 @@ Every node has the same file. Only the coordinator changes it, and its agent dis
 An address is the exception, which each node changes for itself while it is stopped (cluster/formation/readdressing.py).
 
     {"cluster": 32 hex, "term": 1, "version": 4, "holder": node id, "rsync_port": 6203, "weights_by_size": true,
-     "key_generation": 0, "nodes": [
+     "key_generation": 0, "removed": [node id], "nodes": [
         {"id": 16 hex, "name": "n1", "zone": "z1", "zone_number": 1, "ip": "10.0.0.1", "agent_port": 6199,
          "fingerprint": SHA-256 of the certificate, "ports": {"object": 6200, "container": 6201, "account": 6202}}]}
 
 Members files are ordered by (term, version). Each term has one coordinator. A takeover increments the term, so that a
 former coordinator learns that it was replaced when it returns. Two files of the same term with different coordinators
-indicate a split brain and are refused.
+indicate a split brain and are refused. So is a file that lacks a removal, whatever its term.
 """
 
 from __future__ import annotations
@@ -75,6 +75,7 @@ class Members:
     began_on_one_machine: If true, the cluster was opened (cluster/formation/opening.py). Its nodes replicate without
     rsync, and a new node receives its data only in automatic steps (cluster/rebalance/spreading.py).
     key_generation: The first generation of the cluster key that no removed node has, or 0 if none has been removed.
+    removed: The ids of all removed nodes. A machine that joins again gets a new id.
     """
 
     cluster: str
@@ -86,6 +87,7 @@ class Members:
     weights_by_size: bool = False
     began_on_one_machine: bool = False
     key_generation: int = 0
+    removed: tuple[str, ...] = ()
 
     @property
     def term_and_version(self) -> MembersVersion:
@@ -122,6 +124,10 @@ class Members:
         """Returns the addresses of all members' storage servers, as they appear in the rings."""
         return frozenset((node.ip, node.ports[kind]) for node in self.nodes for kind in STORAGE_KINDS)
 
+    def missed_removals(self, theirs: Members) -> list[str]:
+        """Returns the ids of the nodes whose removal only the other members file records."""
+        return sorted(set(theirs.removed) - set(self.removed))
+
     def require_same_addresses(self, theirs: Members, whose: str) -> None:
         """Raises MembersError if another node's members file has a node at a different address. `whose` names it.
 
@@ -139,6 +145,8 @@ class Members:
 
     def with_node(self, node: ClusterMember) -> Members:
         """Adds a node, or replaces the entry that has its id. Raises MembersError."""
+        if node.id in self.removed:
+            raise MembersError("this node has been removed from the cluster; delete its directory, and join again")
         others = [each for each in self.nodes if each.id != node.id]
         for other in others:
             if other.name == node.name:
@@ -163,8 +171,8 @@ class Members:
                 f"{self.holding.name} is the ring coordinator; first run this on another node: "
                 "objstore node holder --cluster DIR"
             )
-        nodes = tuple(node for node in self.nodes if node.id != node_id)
-        return replace(self, version=self.version + 1, nodes=nodes, key_generation=key_generation)
+        nodes, removed = tuple(node for node in self.nodes if node.id != node_id), (*self.removed, node_id)
+        return replace(self, version=self.version + 1, nodes=nodes, key_generation=key_generation, removed=removed)
 
     def with_coordinator(self, node_id: str) -> Members:
         """Makes a node the coordinator of the next term. Raises MembersError."""
@@ -296,6 +304,13 @@ def ports_of(fields: Fields) -> dict[str, int]:
     return found
 
 
+def _removed_of(fields: Fields) -> tuple[str, ...]:
+    ids = fields.plain().get("removed", [])
+    if not isinstance(ids, list):
+        raise BadFields("removed: expected a list of ids")
+    return tuple(Fields({"id": each}, "removed").hexadecimal("id", 8) for each in ids)
+
+
 def _members(fields: Fields) -> Members:
     members = Members(
         cluster=fields.hexadecimal("cluster", 16),
@@ -307,6 +322,7 @@ def _members(fields: Fields) -> Members:
         weights_by_size="weights_by_size" in fields and fields.truth("weights_by_size"),
         began_on_one_machine="began_on_one_machine" in fields and fields.truth("began_on_one_machine"),
         key_generation=fields.number("key_generation") if "key_generation" in fields else 0,
+        removed=_removed_of(fields),
     )
     for what, values in (
         ("id", [node.id for node in members.nodes]),

@@ -2,7 +2,7 @@
 
 The coordinator changes the file, and the other nodes adopt newer versions. A node refuses a file that is older, belongs
 to another cluster, or names a different coordinator for the same term, so that it never follows two coordinators. It
-also refuses one that changes an address, which its running servers could not follow.
+also refuses one that would undo a removal, or that changes an address, which its running servers could not follow.
 """
 
 from __future__ import annotations
@@ -102,6 +102,8 @@ class Membership:
             raise MembersRefused(
                 f"the received members file differs from the local one, but has the same version ({_shown(old)})"
             )
+        if new.missed_removals(old):
+            raise MembersRefused(f"the received members file ({_shown(new)}) lacks the removal of a node")
         return new.term_and_version > old.term_and_version
 
     def _written(self, members: Members) -> Members:

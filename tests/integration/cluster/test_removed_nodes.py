@@ -2,13 +2,12 @@
 
 import json
 import shutil
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 import pytest
 
 from objstore.cluster.agent import key_catch_up, key_rotation, service
-from objstore.cluster.agent.admission import address_of
 from objstore.cluster.agent.join import JoinError
 from objstore.cluster.agent.key_catch_up import NotAMember
 from objstore.cluster.agent.rpc import AgentRefused
@@ -20,16 +19,20 @@ from objstore.cluster.formation.peer_list import NotYet
 from objstore.cluster.formation.secret import PeerKey
 from objstore.cluster.rebalance.changes import RemoveNode
 from objstore.cluster.rebalance.messages import CoordinatorRefused
+from objstore.cluster.rebalance.node_addresses import address_of
 from objstore.cluster.setup.drives import prepare_drives
 from objstore.cluster.setup.init import InitPlan
 from objstore.cluster.state import members as members_file
+from objstore.cluster.state.members import MembersError
 from objstore.cluster.trust import certificate
 from objstore.cluster.trust.channel import exchange
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.cluster.trust.rsync_access import SECRETS_FILE, write_access
+from objstore.core.errors import DomainError
 from objstore.node.key_follower import _fetch_without_agent
 from objstore.replication.rsync_login import credentials
+from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.http import PATIENCE_S
@@ -155,6 +158,70 @@ def test_an_interrupted_removal_admits_no_node_and_is_finished_by_any_coordinato
     assert_locked_out(agents, third, second)
 
 
+def converge(agents, *nodes):
+    """Lets the agents do what they do every few seconds, until a rotation has had the time to finish."""
+    for _ in range(5):
+        for node in nodes:
+            node.round()
+            node.agent._received = None
+            with suppress(DomainError):
+                agents.blocking(node.agent.follow_key)
+
+
+def hosts_in_ring(node):
+    return {device.ip for device in load(node.etc / "object.ring.gz").devices if device is not None}
+
+
+@pytest.mark.parametrize(
+    "informed", ["member", *(pytest.param(each, marks=LONG) for each in ("coordinator", "member with an older key"))]
+)
+def test_a_coordinator_that_has_missed_a_removal_repeats_it(agents, informed):
+    first, second, third = agents.nodes
+    witness = first if informed == "coordinator" else agents.join()
+    first.round()
+    second.stop()
+    remove(agents, "n3")
+    first.stop(), witness.stop()
+    second.start()
+    agents.blocking(lambda: second.client().take_over(is_lost=True))
+    if informed == "member with an older key":
+        agents.blocking(second.client().rotate_key)
+    converge(agents, second, third)
+    converge(agents, witness.start(), second, third)
+    assert_locked_out(agents, third, second, witness)
+    assert "n3" not in names_at(second) + names_at(witness)
+    assert third.ip not in hosts_in_ring(second) | hosts_in_ring(witness)
+    assert witness.agent.membership.members.holder == second.id
+
+
+@pytest.mark.long
+def test_a_removed_node_cannot_take_over_while_a_member_responds(agents):
+    first, _, third = agents.nodes
+    remove(agents, "n3")
+    first.stop()
+    with pytest.raises(AgentRefused, match="according to n2, this node has been removed"):
+        agents.blocking(lambda: third.client().take_over(is_lost=True))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("rotates", [False, True])
+def test_a_removed_node_that_has_taken_over_gains_no_member_that_knows_of_the_removal(agents, rotates):
+    first, second, third = agents.nodes
+    second.stop()
+    remove(agents, "n3")
+    first.stop()
+    agents.blocking(lambda: third.client().take_over(is_lost=True))
+    second.start()
+    if rotates:
+        agents.blocking(third.client().rotate_key)
+    converge(agents, third, second)
+    converge(agents, first.start(), second, third)
+    assert_locked_out(agents, third, first)
+    assert first.agent.membership.is_coordinator and names_at(first) == ["n1", "n2"]
+    with pytest.raises(MembersError, match="follows n3, which had been removed"):
+        agents.blocking(second.agent.key_catch_up.fetch)
+
+
 @pytest.mark.long
 def test_a_node_that_is_removed_during_a_rotation_causes_another(agents):
     first, second, third = agents.nodes
@@ -180,11 +247,31 @@ def test_a_removal_that_a_responsive_member_delays_says_so(agents, monkeypatch):
 
 
 @pytest.mark.long
+def test_a_removal_waits_for_a_slow_member_that_still_accepts_the_old_key(agents, monkeypatch):
+    first, second, third = agents.nodes
+    monkeypatch.setattr(service, "REVOCATION_S", 0)
+    answer = second.agent.state
+
+    def stall_before_the_last_phase(body):
+        if key_of(first).generation and key_of(first).other is None:
+            raise OSError("no response")
+        return answer(body)
+
+    second.agent.state = stall_before_the_last_phase
+    with pytest.raises(CoordinatorRefused, match="n3 was removed, but keeps its access until n2 has stored"):
+        remove(agents, "n3")
+    second.agent.state = answer
+    first.round()
+    assert_locked_out(agents, third, first, second)
+
+
+@pytest.mark.long
 def test_the_key_is_given_only_for_a_members_signature_of_this_receiver(agents):
     first, second, third = agents.nodes
 
     def status(pem, signature):
-        body = json.dumps({"certificate": pem, "signature": signature, "generation": 0, "phase": 0}).encode()
+        fields = {"node": "", "certificate": pem, "signature": signature, "generation": 0, "phase": 0}
+        body = json.dumps(fields).encode()
         return agents.blocking(lambda: exchange(first.peer, "POST", key_catch_up.TARGET, {}, body, timeout_s=20)).status
 
     def proof(signer, receiver):

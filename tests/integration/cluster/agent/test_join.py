@@ -9,7 +9,6 @@ from dataclasses import replace
 import pytest
 
 from objstore.cluster.agent import join
-from objstore.cluster.agent.admission import address_of
 from objstore.cluster.agent.join import JoinError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import rsyncd
@@ -18,6 +17,7 @@ from objstore.cluster.local.servers import read_servers
 from objstore.cluster.rebalance.changes import AddDrives, DrainNode, NewDrive, RemoveNode
 from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConflict
 from objstore.cluster.rebalance.messages import CoordinatorRefused
+from objstore.cluster.rebalance.node_addresses import address_of
 from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.state.members import MembersError, read
 from objstore.cluster.state.node_state import differing_rings

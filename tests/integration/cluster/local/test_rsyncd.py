@@ -3,12 +3,12 @@
 from pathlib import Path
 
 from objstore.cli.ring_builder.command import main as ring_builder
-from objstore.cluster.agent.admission import address_of
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.peer_allowlist import rsync_allowlist
 from objstore.cluster.local.servers import read_servers
 from objstore.cluster.rebalance.changes import RemoveNode
+from objstore.cluster.rebalance.node_addresses import address_of
 from objstore.cluster.state import members
 from tests.support.agents import Agents
 from tests.support.cluster import Cluster
