@@ -14,13 +14,14 @@ from functools import partial
 
 from objstore.admin.configuration.credentials import is_credential
 from objstore.admin.configuration.replica import ConfigReplica, latest_of_nodes
+from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.authz.console_sessions import LOGOUTS_ENTRY
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.configuration.agreement import UNCONFIRMED_FILE
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE
-from objstore.cluster.state.config_summary import UNCONFIRMED
+from objstore.cluster.state.config_summary import OTHER_ROOT_KEYS, UNCONFIRMED
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.site import SITE_ENTRY
@@ -30,6 +31,7 @@ from objstore.node.watchdog import spawn_watchdog
 from objstore.proxy.register import RegisterUnavailable, WrongRegisterKey
 from objstore.runtime import green
 from objstore.runtime.disk import presence
+from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process.worker import Program, Worker
 from objstore.runtime.telemetry import logs
 
@@ -71,6 +73,8 @@ class ConfigFollower:
         self._replica = ConfigReplica(directory, is_follower=True)
         self._settled: object = None
         """The register's ETag and the files' signature when there was last nothing to do."""
+        self.lacks_root_keys = False
+        """Whether another node has been started with new root keys, which this one has not been given."""
 
     def poll(self) -> None:
         began_s, replica = lease_clock_s(), self._replica
@@ -102,6 +106,8 @@ class ConfigFollower:
                 if is_current:
                     self._renew(began_s)
             replica.synchronize()
+        with contextlib.suppress(ConfigError):  # The node has no proxy, or no users of its own.
+            self.lacks_root_keys = any(pair.lacks_secret for pair in AccessKeyFile.open(self._directory, Fs()).lines())
         self._settled = state
 
     def _confirm_with_nodes(self, began_s: float, cause: RegisterUnavailable) -> None:
@@ -151,7 +157,7 @@ def _run(directory: ClusterDirectory, lease: ConfigLease, worker: Worker, stop: 
             logged = problem
         # Nodes that start together need a moment, which status need not report.
         is_refusing = lease.left_s <= 0 and lease_clock_s() > quiet_until_s
-        refusal = f"{UNCONFIRMED}: {problem}" if is_refusing else ""
+        refusal = f"{UNCONFIRMED}: {problem}" if is_refusing else OTHER_ROOT_KEYS * follower.lacks_root_keys
         if refusal != shown:
             _show(directory, refusal)
         shown = refusal

@@ -49,7 +49,11 @@ def set_owner_key(directory: ClusterDirectory, pair: KeyPair, author: str) -> No
         if keys.has_user(OWNER) and line in keys.lines():
             return
         if keys.has_user(OWNER) and pair in keys.lines():  # Release 0.6 has stored this secret.
-            keys.put(line)
+            # It has also derived the user's key from the secret by a fast hash, with which a thief could test guesses.
+            users = UserFile.open(directory.proxy_conf, Fs())
+            if users.find(_ACCOUNT, _NAME).key == _derived_key(directory, f"{pair.id}\0{pair.secret}"):
+                users.change_key(_ACCOUNT, _NAME, _derived_key(directory, line.verifier))
+            AccessKeyFile.open(directory, Fs()).put(line)
             return
         other = next((each for each in keys.pairs() if each.id == pair.id and not each.is_chosen), None)
         if other is not None:

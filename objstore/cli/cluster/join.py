@@ -6,11 +6,12 @@ import argparse
 import os
 import sys
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 from objstore.cli.cluster.init import checked_host, drive_weight
 from objstore.cli.cluster.join_places import SYSTEM_DIRECTORY, check_missing_drives, default_directory
-from objstore.cli.cluster.options import tls_options
+from objstore.cli.cluster.options import owner_key, tls_options
 from objstore.cli.drive_lists import DriveList
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.agent.join import JoinPlan, join
@@ -21,10 +22,13 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.setup import drives as drive_finder
 from objstore.cluster.setup.first_node import AGENT_PORT
 from objstore.cluster.setup.init import PROXY_WORKERS, InitError, check_directory
+from objstore.cluster.setup.node_layout import SharedSecrets
 from objstore.cluster.state.members import is_host_name
 from objstore.cluster.trust import join_token as tokens
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
+from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KeyPair
+from objstore.middleware.auth.tempauth.root_keys import verifier_of
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
@@ -116,13 +120,14 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     # Nothing is created until all arguments have been checked.
     address, token = _address(arguments.address), _token(arguments, directory, terminal)
     ip = _own_host(arguments.ip, address[0])
+    pair = None if owner_key.lone_secret(terminal.environ) else owner_key.chosen_pair(terminal.environ)
     check_missing_drives(arguments.drives, directory.root, terminal)
     _check_directory(directory)
     try:
         plan = _plan(arguments, address, ip)
         for note in plan.drives.notes():
             terminal.say(note)
-        node = join(directory, plan, token, Fs(), terminal.say)
+        node = join(directory, plan, token, Fs(), terminal.say, partial(_check_root_keys, arguments, pair))
     except InitError as error:
         raise CommandError(str(error)) from None
     except ConfigError as error:
@@ -140,6 +145,18 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         terminal.say(f"start {node.name} with: objstore up {directory.root}")
         return OK
     return _start(directory, arguments.detach, terminal)
+
+
+def _check_root_keys(arguments: argparse.Namespace, pair: KeyPair | None, shared: SharedSecrets) -> None:
+    """Without the cluster's root keys the node would not start, and with others it would replace them on all nodes."""
+    if arguments.no_proxy or CHOSEN_LINE not in shared.tempauth or (pair is None and not arguments.up):
+        return
+    stored = KeyPair.parse(CHOSEN_LINE, shared.tempauth[CHOSEN_LINE])
+    if pair is None or stored.verifier != verifier_of(pair.id, pair.secret):
+        raise CommandError(
+            f"the cluster has its root keys from {owner_key.BOTH_PAIRS}, which {'differ' if pair else 'are not set'} "
+            "here; set them as on the other nodes, and repeat the command, which needs no new token"
+        )
 
 
 def _own_host(text: str, coordinator: str) -> str:

@@ -103,12 +103,18 @@ class KeyReplaced(JoinError):
 
 
 def join(
-    directory: ClusterDirectory, plan: JoinPlan, token: Token | None, fs: Fs, say: Callable[[str], None]
+    directory: ClusterDirectory,
+    plan: JoinPlan,
+    token: Token | None,
+    fs: Fs,
+    say: Callable[[str], None],
+    check: Callable[[SharedSecrets], None] = lambda shared: None,
 ) -> ClusterMember:
     """Joins this machine to a cluster and returns its entry in the members.
 
     token: The join token. None resumes an interrupted join.
     say: Receives progress messages, one line at a time.
+    check: Raises an error if the node could not start with the cluster's secrets. The cluster is still unchanged.
 
     Raises JoinError, DriveError, MembersError or ChannelError.
     """
@@ -124,6 +130,7 @@ def join(
     else:
         say("resuming the interrupted join; no token is needed")
         state = _with_current_address(state, plan)
+    check(state.shared)
     write = JoinSteps(directory, draft, plan, state, fs)
     try:
         node, members = write.admitted()
@@ -338,8 +345,6 @@ class JoinSteps:
     def _adopt_key(self, fields: Fields) -> None:
         """Stores the current cluster key from the response. The coordinator cannot push it to a node that is not
         running yet."""
-        if "key" not in fields:  # The coordinator runs an older release.
-            return
         key = parse_key(fields.long_text("key", TEXT_MAX), "key")
         if key.version > self._key.version:
             self._fs.replace_file(str(self._draft / KEY_FILE), f"{key.text()}\n".encode(), 0o600)

@@ -15,6 +15,7 @@ from typing import Literal
 
 from objstore.cluster.health.availability import COORDINATOR
 from objstore.cluster.health.rules import STATE_UNKNOWN, ClusterHealth, HealthProblem, MissingReplicas, overall_health
+from objstore.cluster.state.config_summary import OTHER_ROOT_KEYS
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 from objstore.core.sizes import describe_size
 
@@ -100,6 +101,7 @@ PHRASE_STEPS = {
     "disk": DRIVE_STEPS,
     "certificate": {" is not valid before ": _CLOCK},
     "certificate-rejected": {" is not valid before ": _CLOCK},
+    "config": {OTHER_ROOT_KEYS: "Restart the node with the root keys that another node was last started with."},
     "unreachable": {COORDINATOR: _TAKE_OVER},
     "reclaim-node": {COORDINATOR: _TAKE_OVER},
     "process": {" is starting": f"Wait a few seconds. If it does not become ready, see why: {_WARNINGS}"},

@@ -8,6 +8,7 @@ from typing import Any
 
 from objstore.cluster.strict_json import Fields
 
+OTHER_ROOT_KEYS = "it was started with earlier root keys, and responds to the present ones with 503"
 UNCONFIRMED = "it refuses clients, because it cannot confirm the cluster's configuration"
 PROBLEMS_MAX = 5
 TEXT_MAX = 500

@@ -1,11 +1,14 @@
 """What a start of `objstore server` keeps from earlier ones, such as the effect of a variable. No server runs."""
 
+import hmac
 import os
 
 import pytest
 
 from objstore.admin.configuration.catalog import NodeCatalog
 from objstore.admin.configuration.ini_edits import IniDraft
+from objstore.admin.users.access_key_file import AccessKeyFile
+from objstore.admin.users.user_file import UserFile
 from objstore.cli.cluster.options import derived_secret
 from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
 from objstore.cli.minio import folder_buckets
@@ -13,7 +16,8 @@ from objstore.cli.terminal import Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation import secret
 from objstore.cluster.local.servers import scan_servers
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.config.cluster import load_cluster
+from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key
 from objstore.node.drive_keeper import directory_secrets
 from objstore.runtime.disk.fs import Fs
 from tests.support.certificates import make_authority
@@ -139,3 +143,21 @@ def test_root_keys_replace_only_a_cluster_secret_that_came_from_them_and_that_on
     assert first[0] != second[0] and first[1] == second[1] == []
     own = start("second password", **{SECRET_VARIABLE: "a secret of the operator's"})
     assert start("second password") == own == (secret.PeerKey.derive("a secret of the operator's"), ["peers"])
+
+
+@pytest.mark.parametrize("has_own_key", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_an_upgrade_leaves_no_fast_hash_of_the_root_password(store, has_own_key):
+    root = {"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": "a password"}
+    store.start(**root)
+    directory, text = store.directory, b"objstore key of the owner\0root\0a password"
+
+    def users():
+        return UserFile.open(directory.proxy_conf, Fs())
+
+    new = users().find("admin", "owner").key
+    fast = hmac.digest(cluster_key(load_cluster(directory.etc).secrets), text, "sha256").hex()[:32]
+    users().change_key("admin", "owner", "its-own-key" if has_own_key else fast)
+    AccessKeyFile.open(directory, Fs()).put(KeyPair.chosen("root", "admin:owner", "a password"))
+    store.start(**root)
+    assert users().find("admin", "owner").key == ("its-own-key" if has_own_key else new)
+    assert "a%20password" not in directory.proxy_conf.read_text()

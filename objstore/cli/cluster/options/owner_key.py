@@ -25,6 +25,7 @@ VARIABLES = (
 )
 """The names of the access key and the secret key. The first pair of which one is set applies."""
 MINIO_PAIR = " and ".join(VARIABLES[1])
+BOTH_PAIRS = f"{' and '.join(VARIABLES[0])} (or {MINIO_PAIR})"
 WELL_KNOWN_KEY = "minioadmin"
 """MinIO's default for both keys."""
 
@@ -72,7 +73,7 @@ def refuse_missing_pair(directory: ClusterDirectory, *, replaces_minio: bool) ->
     """Raises CommandError if an existing cluster must not start without keys in the environment."""
     if (stored := stored_pair(directory)) is None:
         return
-    names = MINIO_PAIR if replaces_minio else f"{' and '.join(VARIABLES[0])} (or {MINIO_PAIR})"
+    names = MINIO_PAIR if replaces_minio else BOTH_PAIRS
     if stored.secret == WELL_KNOWN_KEY or stored.verifier == root_keys.verifier_of(stored.id, WELL_KNOWN_KEY):
         raise CommandError(
             f"this store has the well-known root keys {WELL_KNOWN_KEY}, with which anyone can read it; set {names} to "

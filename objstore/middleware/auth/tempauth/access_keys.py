@@ -30,6 +30,7 @@ from datetime import UTC, datetime
 from urllib.parse import quote, unquote
 
 from objstore.authz import built_in_users
+from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.namesakes import generation_name
 from objstore.config.settings import SettingProblem
 from objstore.config.site import SitePairing
@@ -103,6 +104,11 @@ class KeyPair:
     @property
     def is_revoked(self) -> bool:
         return not (self.secret or self.verifier)
+
+    @property
+    def lacks_secret(self) -> bool:
+        """Whether these are root keys that this process has not been given."""
+        return bool(self.verifier) and not self.secret
 
     @property
     def is_owners(self) -> bool:
@@ -268,13 +274,19 @@ class KeyPairs:
         self._users, self._site = list(users), site
         defaults = (default_pair(key(), user) for user in self._users)
         # An empty secret must never verify a signature.
-        usable = {key_id: pair for key_id, pair in lines.items() if pair.secret or pair.is_revoked}
+        usable = {key_id: pair for key_id, pair in lines.items() if not pair.lacks_secret}
+        self._unusable = lines.keys() - usable.keys()
         self._pairs = {pair.id: pair for pair in defaults} | usable
         self._foreign: tuple[SitePairing | None, dict[str, KeyPair]] = None, {}
 
     def find(self, key_id: str) -> KeyPair | None:
-        """Returns the pair with this id, even if it has expired or was revoked."""
+        """Returns the pair with this id, even if it has expired or was revoked.
+
+        Raises UserDirectoryUnavailable for root keys that this node lacks, because another node may accept them.
+        """
         found = self._pairs.get(key_id)
+        if found is None and key_id in self._unusable:
+            raise UserDirectoryUnavailable("this node has not been started with the cluster's present root keys")
         if found is not None or self._site is None or not key_id.startswith(_ID_PREFIX):
             return found
         if (pairing := self._site()) is not self._foreign[0]:

@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from objstore.admin.users.owner import OWNER, set_owner_key
 from objstore.cli.cluster import join_places
 from objstore.cli.cluster.options import tls_options
 from objstore.cli.doctor.schemes import scheme_warnings
@@ -23,6 +24,7 @@ from objstore.cluster.state.members import MembersError, read
 from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.state.ring_install import RingState
 from objstore.cluster.trust import join_token as tokens
+from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.server_certificate import certificate_names
 from tests.support.agents import Agents
@@ -138,6 +140,24 @@ def test_a_pipe_gets_the_token_alone_and_another_each_time(tmp_path):
         texts = [agents.blocking(objstore, "node", "token", root)[1] for _ in range(2)]
         assert len({tokens.parse(text).secret for text in texts}) == 2
         assert agents.blocking(objstore, "node", "token", root, "--dry-run")[1].startswith("no token was issued")
+
+
+def test_a_join_without_the_clusters_root_keys_changes_nothing_and_can_be_repeated(tmp_path, monkeypatch):
+    monkeypatch.setattr("objstore.cli.cluster.join._start", lambda *_: 0)
+    with Agents(tmp_path) as agents:
+        first, port = agents.first(), agents.port
+        set_owner_key(first.directory, KeyPair.chosen("root", OWNER, "a password"), "test")
+        words = ["join", f"127.0.0.1:{port}", "--token", agents.new_token().text(), "--dir", tmp_path / "c2"]
+        words += ["--ip", "127.0.0.2", "--agent-port", port, "--node-port", port + 10, "--port", port + 1]
+
+        def join(**environ):
+            return agents.blocking(partial(objstore, *words, "--drives", tmp_path / "m2" / "d1", environ=environ))
+
+        for environ in ({}, {"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": "a pasword"}):
+            code, _, error = join(**environ)
+            assert code == 78 and "MINIO_ROOT_PASSWORD" in error and len(read(first.etc).nodes) == 1
+        assert join(MINIO_ROOT_USER="root", MINIO_ROOT_PASSWORD="a password")[0] == 0
+        assert len(read(first.etc).nodes) == 2
 
 
 def test_ring_status_names_nodes_and_their_rings(tmp_path, monkeypatch):

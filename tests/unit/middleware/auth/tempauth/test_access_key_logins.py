@@ -100,3 +100,10 @@ def test_only_the_owners_access_key_administers_the_cluster(name, secret, is_adm
     token = log_in(app, name, secret).headers["x-auth-token"]
     assert call(app, "GET", "/v1/AUTH_other", {"X-Auth-Token": token}).status == 204
     assert seen.get(RESELLER, False) == is_administrator
+
+
+def test_root_keys_that_only_other_nodes_have_been_given_get_503():
+    options = {"user_admin_owner": "key .admin .reseller_admin", "owner_key": f"admin:owner root scrypt {'0' * 64}"}
+    app = Tempauth(RecordingApp(), TempauthSettings.from_pairs(options)[0], default_key=lambda: bytes(32))
+    assert [log_in(app, name, SECRET).status for name in ("root", "other")] == [503, 401]
+    assert log_in(app, "root", "").status == 503 and log_in(app, "admin:owner", "key").status == 200
