@@ -220,6 +220,8 @@ class DriveKeeper:
             restored, failed = self._repair()
             stale = [] if failed else _stale(self._current_writer().write(self._drives, deadline_s))
             return [*restored, *failed, *stale, *(text for each in list(self._open_folders.values()) for text in each)]
+        except BeingChanged:  # The change causes another pass.
+            return []
         except (DomainError, ConfigError, OSError) as error:
             return [_not_copied(error)]
         except Exception as error:  # A failed pass must neither end the loop nor prevent a start.

@@ -12,6 +12,7 @@ import os
 import stat
 import zlib
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from objstore.cluster.recovery.sealed_copy import BYTES_MAX, UnusableCopy
@@ -63,7 +64,8 @@ def encoded(etc: Path, signature: EtcSignature) -> bytes:
     for name, (_, mode, *_) in sorted(signature.items()):
         files[name] = {"mode": mode & 0o777}
         if stat.S_ISREG(mode):
-            files[name]["data"] = base64.b64encode((etc / name).read_bytes()).decode()
+            with suppress(FileNotFoundError):  # The signature has then changed too.
+                files[name]["data"] = base64.b64encode((etc / name).read_bytes()).decode()
     if signature_of(etc) != signature:
         raise BeingChanged(etc)
     return json.dumps(files).encode()

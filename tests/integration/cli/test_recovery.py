@@ -376,6 +376,17 @@ def test_the_same_command_finds_a_drive_whose_link_was_lost(site):
     assert site.places() == ["a", "b", "c"] and files_in(site.root / "b") == before
 
 
+def test_a_pass_that_overlaps_a_change_warns_of_nothing_and_the_next_one_copies(site, monkeypatch):
+    keeper, note, check = DriveKeeper(site.directory), site.directory.etc / "note", drive_keeper._require_usable
+    with monkeypatch.context() as patch:
+        patch.setattr(drive_keeper, "_require_usable", lambda directory: (note.write_text("new"), check(directory)))
+        assert keeper.run_pass(PATIENCE_S) == []
+    assert keeper.run_pass(PATIENCE_S) == []
+    site.lose()
+    site.start("a", "b", "c", environ=site.key)
+    assert site.note == "new"
+
+
 def test_a_command_waits_for_drives_that_have_to_spin_up(site, monkeypatch):
     is_awake, read = threading.Event(), drive_copies.read_copy
     monkeypatch.setattr(drive_copies, "read_copy", lambda drive: is_awake.wait(PATIENCE_S) and read(drive))
