@@ -13,14 +13,12 @@ from operator import attrgetter
 
 from objstore.admin.fan_out import query_other_nodes
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
-from objstore.cluster.agent.rpc import AgentRefused
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.log_search.lines import escaped
 from objstore.cluster.log_search.pages import LogPage, LogQuery
 from objstore.cluster.log_search.reading import FOLLOW_S, SEARCH_S, THIS_MACHINE, machine_page
 from objstore.cluster.state.members import ClusterMember
 from objstore.core.errors import DomainError
-from objstore.http.status import HTTPStatus
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 
 _TRANSFER_S = 3.0
@@ -77,12 +75,7 @@ def _other_pages(directory: ClusterDirectory, asked: frozenset[str], query: LogQ
         if node.name not in asked:
             return LogPage()
         own = replace(query, cursors={name: text for name, text in query.cursors.items() if name == node.name})
-        try:
-            return LogPage.parse(client.query_logs(node, json.dumps(own.to_json()).encode(), timeout_s))
-        except AgentRefused as error:
-            if error.status != HTTPStatus.NOT_FOUND:
-                raise
-            return LogPage(problems={node.name: "it runs an earlier release; read the files in its log directory"})
+        return LogPage.parse(client.query_logs(node, json.dumps(own.to_json()).encode(), timeout_s))
 
     try:
         responses = query_other_nodes(directory, ask, timeout_s)

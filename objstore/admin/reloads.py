@@ -9,7 +9,7 @@ from functools import partial
 from typing import NamedTuple
 
 from objstore.cluster.agent.client import is_multi_node
-from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S, AgentRefused, AgentRpc, peer_of
+from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S, AgentRpc, peer_of
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.engine_state import EngineChangeRefused, EngineState, read_state, state_of
@@ -17,7 +17,6 @@ from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.http.status import HTTPStatus
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 
@@ -128,10 +127,4 @@ def _call_here(request: MachineRequest) -> EngineState:
 
 
 def _call_agent(rpc: AgentRpc, node: ClusterMember, request: MachineRequest) -> EngineState:
-    try:
-        body = rpc.body_of(peer_of(node), request.method, request.path, request.body, timeout_s=REQUEST_TIMEOUT_S)
-    except AgentRefused as error:
-        if error.status == HTTPStatus.NOT_FOUND:
-            raise EngineChangeRefused("it runs an earlier release, which lacks this feature; upgrade it") from None
-        raise
-    return state_of(body)
+    return state_of(rpc.body_of(peer_of(node), request.method, request.path, request.body, timeout_s=REQUEST_TIMEOUT_S))

@@ -14,7 +14,7 @@ from functools import partial
 from typing import TypeVar
 
 from objstore.cluster.agent.client import is_multi_node
-from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S, AgentRefused, AgentRpc, peer_of
+from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S, AgentRpc, peer_of
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.peer_allowlist import foreign_hosts
@@ -30,8 +30,7 @@ from objstore.cluster.local.traffic_settings import (
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, ClusterKeyStore, new_key
 from objstore.core.errors import DomainError
-from objstore.core.traffic import HostNetwork, TrafficMode, TrafficPolicy
-from objstore.http.status import HTTPStatus
+from objstore.core.traffic import HostNetwork, TrafficMode
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
@@ -42,8 +41,8 @@ STAGE_PAUSE_S = 2.0
 THIS_MACHINE = "this machine"
 _PATH = "/v1/traffic"
 
-NodeSettings = Mapping[str, TrafficSettings | None]
-"""The settings by node name. None stands for a node of an earlier release."""
+NodeSettings = Mapping[str, TrafficSettings]
+"""The settings by node name."""
 
 
 class TrafficChangeRefused(DomainError):
@@ -104,14 +103,7 @@ class TrafficAdmin:
         """Raises TrafficChangeRefused if the target would cut off a host that can connect now."""
         if not target.mode.requires_key:
             return
-        policy = TrafficPolicy(target.mode, (), target.exempt)
-        old = [self._others[name] for name, own in current.items() if own is None]
-        if old := [node for node in old if policy.requires_proof(node.ip)]:
-            raise TrafficChangeRefused(
-                f"nodes of an earlier release cannot prove the cluster key: {', '.join(node.name for node in old)}; "
-                f"upgrade them, or add: --exempt {' '.join(node.ip for node in old)}"
-            )
-        admitted = [host for own in current.values() if own and not own.mode.requires_key for host in own.guests]
+        admitted = [host for own in current.values() if not own.mode.requires_key for host in own.guests]
         guests = tuple(dict.fromkeys(host for host in admitted if not _is_within(host, target.exempt)))
         if guests and not are_guests_ready:
             raise TrafficChangeRefused(
@@ -121,10 +113,10 @@ class TrafficAdmin:
             )
 
     def change(self, current: NodeSettings, target: TrafficSettings, report: Callable[[TrafficStage], None]) -> None:
-        """Brings every node of the current release to the target, and reports each stage when it is complete."""
+        """Brings every node to the target, and reports each stage when it is complete."""
         if target.mode is not TrafficMode.OPEN and not is_multi_node(self._directory):
             self._create_key()
-        for number, stage in enumerate(stages({name: own for name, own in current.items() if own}, target)):
+        for number, stage in enumerate(stages(current, target)):
             if number:
                 time.sleep(STAGE_PAUSE_S)
             if self._own_name in stage.nodes:
@@ -140,13 +132,8 @@ class TrafficAdmin:
             Fs().replace_file(str(path), f"{ClusterKey(new_key()).text()}\n".encode(), 0o600)
             give_to_owner(path, self._directory.swift_conf.stat())
 
-    def _read_other(self, node: ClusterMember) -> TrafficSettings | None:
-        try:
-            return settings_of(self._calls.body_of(peer_of(node), "GET", _PATH, timeout_s=REQUEST_TIMEOUT_S))
-        except AgentRefused as error:
-            if error.status == HTTPStatus.NOT_FOUND:
-                return None
-            raise
+    def _read_other(self, node: ClusterMember) -> TrafficSettings:
+        return settings_of(self._calls.body_of(peer_of(node), "GET", _PATH, timeout_s=REQUEST_TIMEOUT_S))
 
     def _write_other(self, settings: TrafficSettings, node: ClusterMember) -> None:
         self._calls.body_of(peer_of(node), "PUT", _PATH, settings.to_json(), timeout_s=REQUEST_TIMEOUT_S)

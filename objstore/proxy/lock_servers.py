@@ -36,7 +36,7 @@ def check_support(services: Services, policy_index: int | None, *, for_snapshots
         raise LockRefused("NotImplemented", why)
     outdated_count, server_count = outdated_servers(services, place, header)
     if outdated_count:
-        why = f"{outdated_count} of {server_count} object servers lack {feature.lower()}. Upgrade them first."
+        why = f"{outdated_count} of {server_count} object servers lack {feature.lower()}, as Swift's do."
         raise LockRefused("NotImplemented", why)
 
 

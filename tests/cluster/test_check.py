@@ -173,7 +173,7 @@ def test_a_subset_reads_a_part_of_the_objects(cluster):
 def test_a_server_that_lacks_the_method_is_silent(cluster, monkeypatch):
     monkeypatch.setattr("objstore.admin.check.drives.CHECK", "UNKNOWN")
     code, output, _ = check(cluster)
-    assert code == 4 and "upgrade the node" in output and output.splitlines()[-1].startswith("INCOMPLETE: ")
+    assert code == 4 and "does not support the check" in output and output.splitlines()[-1].startswith("INCOMPLETE: ")
 
 
 def test_a_silent_node_makes_the_check_incomplete_and_causes_no_finding(cluster):

@@ -39,7 +39,7 @@ def read_days(account: Account, bucket: str) -> int | None:
 def write_days(account: Account, bucket: str, days: int | None) -> None:
     account.post(f"/{bucket}", {TRASH_DAYS: str(days or 0)})
     if read_days(account, bucket) != days:
-        raise ClientError("this cluster has no trash; upgrade all its nodes")
+        raise ClientError("this cluster has no trash")
 
 
 def describe_days(days: int | None) -> str:

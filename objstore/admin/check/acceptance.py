@@ -46,7 +46,7 @@ def _require_all_drives(state: CheckState) -> None:
             f"no loss can be accepted while {label} does not respond, because it may have a copy: {reason}"
         )
     if state.without_markers:
-        raise AcceptanceRefused(f"no loss can be accepted until the node of {state.without_markers[0]} is upgraded")
+        raise AcceptanceRefused(f"no loss can be accepted while Swift serves {state.without_markers[0]}")
 
 
 def accept_losses(

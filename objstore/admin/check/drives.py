@@ -30,7 +30,7 @@ from objstore.wire.request import OF_A_DAEMON
 
 ACCOUNT_RING, CONTAINER_RING = "account", "container"
 RESPONSE_S = 60.0
-UNSUPPORTED = "its server does not support the check; upgrade the node"
+UNSUPPORTED = "its server runs Swift, which does not support the check"
 _PING_S, _CONNECT_S = 10.0, 5.0
 _RETRY_PAUSES_S = (0.5, 2.0, 5.0)
 """They cover the restart of a server."""

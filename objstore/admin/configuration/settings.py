@@ -217,7 +217,7 @@ def _store(
 
 def _state(reply: NodeReply, names: Collection[str]) -> tuple[str, str]:
     if reply.config is None:
-        return "pending", "it runs an earlier release, and applies the change once it is upgraded"
+        return "pending", "it runs an earlier release; stop all nodes, and start the same release on each"
     problem = next((f"{name} {reply.problems[name]}" for name in (*names, LATEST_CHANGE) if name in reply.problems), "")
     if not problem and not reply.is_running:
         return "pending", "its files have the change, which takes effect when its servers start"

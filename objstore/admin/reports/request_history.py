@@ -56,8 +56,6 @@ def _rows(spans: list[HistoryInterval]) -> list[list[float]]:
 
 def _minutes_of(response: Fields) -> list[HistoryInterval]:
     """Parses the single minutes in the result of day_report(). Raises BadFields."""
-    if "minutes" not in response:
-        raise BadFields("the node runs an earlier release, which does not report single minutes")
     return _spans_of(response, "minutes")
 
 

@@ -152,10 +152,10 @@ def _unpaired(directory: ClusterDirectory) -> SitePairing:
 def _change(directory: ClusterDirectory, before: SitePairing, author: str, **changes: Any) -> SitePairing:
     """Returns when the proxies have the change. Takes it back if a node could not enforce a role."""
     pairing, unreached = change_pairing(directory, before, author, **changes)
-    refusing = [node["name"] for node in unreached if node["state"] == "refused" or "earlier release" in node["text"]]
+    refusing = [node["name"] for node in unreached if node["state"] == "refused"]
     if refusing and pairing.role in (INVITING, JOINING):
         change_pairing(directory, pairing, author, role="", secret="")
-        raise SiteError(f"upgrade these nodes first: {', '.join(refusing)}")
+        raise SiteError(f"these nodes refuse the pairing: {', '.join(refusing)}; see: objstore status")
     time.sleep(2 * CHECK_INTERVAL_S)
     return pairing
 

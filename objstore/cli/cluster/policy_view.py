@@ -28,7 +28,7 @@ def listing_lines(listing: PolicyListing, *, is_default: bool, is_planned: bool 
         if guarantees.drives.writes < 1:
             yield "  Warning: a write needs every drive that holds the object. See: objstore policy recommend"
         elif guarantees.layout.node_count > 1 and guarantees.nodes.writes < 1:
-            yield "  Warning: writes stop while any node is down, also for an upgrade. See: objstore policy recommend"
+            yield "  Warning: writes stop while any node is down. See: objstore policy recommend"
     if listing.database_replicas is not None:
         present, needed = listing.database_replicas
         until = "These figures apply" if is_planned else "The policy will tolerate more"

@@ -80,7 +80,7 @@ def _run_on_cluster(arguments: argparse.Namespace, terminal: Terminal) -> NodeSe
     current = admin.read()
     if not _is_change(arguments):
         return current
-    target = _target(arguments, [own for own in current.values() if own is not None])
+    target = _target(arguments, list(current.values()))
     if target.mode.requires_key:
         target = TrafficSettings(target.mode, tuple(dict.fromkeys([*target.exempt, *admin.foreign_hosts()])))
     admin.check(current, target, are_guests_ready=arguments.yes)
@@ -90,7 +90,7 @@ def _run_on_cluster(arguments: argparse.Namespace, terminal: Terminal) -> NodeSe
             terminal.say(f"first stage: {stage.settings.mode} on {', '.join(stage.nodes)}")
 
     admin.change(current, target, report)
-    if {*target.exempt} - {host for own in current.values() if own is not None for host in own.exempt}:
+    if {*target.exempt} - {host for own in current.values() for host in own.exempt}:
         _warn_of_native_format(directory, terminal)
     exempt = ["--exempt", *networks_text(target.exempt).split()] if target.exempt else []
     journal.note(directory, journal.current_author(terminal.environ), "traffic", target.mode, *exempt)
@@ -140,21 +140,13 @@ def _target(arguments: argparse.Namespace, current: list[TrafficSettings]) -> Tr
 def _print(found: NodeSettings, terminal: Terminal, *, as_json: bool) -> None:
     if as_json:
         nodes = [
-            {
-                "node": name,
-                "mode": TrafficMode.OPEN if own is None else own.mode,
-                "exempt": [] if own is None else networks_text(own.exempt).split(),
-                "earlier_release": own is None,
-            }
+            {"node": name, "mode": own.mode, "exempt": networks_text(own.exempt).split(), "earlier_release": False}
             for name, own in found.items()
         ]
         terminal.say(json.dumps({"nodes": nodes}, indent=2))
         return
     for name, own in found.items():
-        if own is None:
-            terminal.say(f"{name}: open (an earlier release)")
-        else:
-            terminal.say(f"{name}: {own.mode}" + (f", except with {networks_text(own.exempt)}" if own.exempt else ""))
+        terminal.say(f"{name}: {own.mode}" + (f", except with {networks_text(own.exempt)}" if own.exempt else ""))
 
 
 def _network(text: str) -> HostNetwork:

@@ -10,14 +10,13 @@ from operator import itemgetter
 
 from objstore.cluster.activity.node_records import NodeRecords
 from objstore.cluster.activity.pages import RESPONSE_BYTES_MAX, RecordPage, RecordQuery, node_page
-from objstore.cluster.agent.rpc import AgentRefused, AgentRpc, peer_of
+from objstore.cluster.agent.rpc import AgentRpc, peer_of
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import MEMBERS_FILE
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.strict_json import Fields
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.core.errors import DomainError
-from objstore.http.status import HTTPStatus
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
@@ -76,7 +75,4 @@ def _or_problem(name: str, call: Callable[[], RecordPage]) -> RecordPage:
     try:
         return call()
     except (DomainError, OSError) as error:
-        is_old = isinstance(error, AgentRefused) and error.status == HTTPStatus.NOT_FOUND
-        return RecordPage(
-            problems={name: "it runs an earlier release, which keeps no records" if is_old else str(error)}
-        )
+        return RecordPage(problems={name: str(error)})

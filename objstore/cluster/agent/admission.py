@@ -25,7 +25,6 @@ from objstore.cluster.setup.node_layout import SharedSecrets, read_shared_secret
 from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.membership import Membership
-from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.token_store import TokenRefused, TokenStore
 from objstore.config.cluster import load_cluster
@@ -222,19 +221,6 @@ class NodeAdmission:
         }
         new = tuple(NewDrive(name, float(weight)) for name, weight in applicant.drives.items() if name not in present)
         return AddDrives(address_of(node), node.zone_number, new) if new else None
-
-
-def check_host_name(applicant: Applicant, members: Members, view: ClusterView) -> None:
-    """Raises MembersError if the first host name would reach a node that may be unable to read it.
-
-    Releases before 0.3 refuse such a members file, and those before 0.4 do not report their release.
-    """
-    old = [node.name for node in view.nodes if node.age_s is not None and not node.config.release]
-    if old and members_file.is_host_name(applicant.ip) and not members.has_host_names:
-        raise members_file.MembersError(
-            f"{applicant.ip}: the release of {', '.join(old)} is too old for a node with a host name; upgrade objstore "
-            "there, and repeat the command"
-        )
 
 
 def _member(applicant: Applicant, members: Members) -> ClusterMember:

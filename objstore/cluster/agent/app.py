@@ -151,7 +151,7 @@ class AgentApp:
         route = ROUTES.get(route_key)
         if route is None:
             return _error_response(
-                HTTPStatus.NOT_FOUND, "this agent does not support the request; it may be running an older release"
+                HTTPStatus.NOT_FOUND, "this agent does not support the request; all nodes must run the same release"
             )
         body = read_body(request, route.body_max)
         if not is_digest_of(digest, body):

@@ -21,7 +21,6 @@ from objstore.cluster.agent.admission import (
     DRIVES_MAX,
     NodeAdmission,
     applicant_of,
-    check_host_name,
     readable_format_of,
 )
 from objstore.cluster.agent.authority import AuthorityCustody
@@ -171,7 +170,7 @@ class Agent:
         self._coordinator = RingCoordinator(directory.etc, fs, clock)
         self._installed = InstalledRings(directory.etc, fs)
         self._admission = NodeAdmission(directory, membership, self._coordinator, self._tokens, clock)
-        self._changes = MemberChanges(directory.etc, membership, self._coordinator, lambda: self._distribution.facts())
+        self._changes = MemberChanges(directory.etc, membership, self._coordinator)
         self._steps = StepScheduler(self._coordinator, clock, ForeignNodes(directory.etc, at_once, clock.monotonic))
         self._keys = keys
         self._rotation = KeyRotation(
@@ -274,10 +273,9 @@ class Agent:
     def admit(self, body: bytes) -> bytes:
         """Admits the Applicant in the body, adds its drives to the rings, and returns {"members", "name", "key"}."""
         applicant = applicant_of(Fields.parse(body, "body"))
-        with self._as_coordinator() as members:
+        with self._as_coordinator():
             if not self._admission.expects(applicant.id):
                 self._refuse_during_removal()
-            check_host_name(applicant, members, self._distribution.facts())
             members, node = self._admission.admit(applicant)
             found = {"members": members.to_json().decode(), "name": node.name, "key": self._keys.current.text()}
         self.wake()

@@ -58,7 +58,7 @@ STEPS = {
     f"Look for data that was not verified: {_DAEMON_LOG}",
     "async-pending": "Check that all nodes are running and that their drives are not overloaded.",
     "events": "Check that the target is running and reachable: objstore events list --cluster {directory}",
-    "sharding": "Start the nodes that are down, and finish any upgrade. The sharding then continues.",
+    "sharding": "Start the nodes that are down. The sharding then continues.",
     "replicated-bucket": "Check that the target is reachable. `objstore replicate status BUCKET` lists the failures.",
     "pass-failed": f"The next complete pass ends this. See each failure: {_DAEMON_LOG} --level warning",
     "overdue": f"See what delays the pass: {_DAEMON_LOG}",

@@ -6,20 +6,18 @@ The rings change first. A crash in between leaves a member without drives, and r
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from objstore.cluster.rebalance.changes import Change, NodeAddress, RaisePower, RemoveNode
+from objstore.cluster.rebalance.changes import Change, NodeAddress, RemoveNode
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.node_addresses import address_of, devices_of
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
-from objstore.cluster.rebalance.power_growth import release_refusals
 from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.membership import Membership
-from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RING_SUFFIX, RingSet
 from objstore.core.errors import DomainError
 from objstore.ring.formats.ring_file import load
@@ -34,12 +32,9 @@ _log = logging.getLogger("objstore.agent")
 
 class MemberChanges:
     """Changes on the coordinator's agent. The methods raise NotCoordinator, MembersError and the errors of
-    RingCoordinator. `facts` returns the state of all nodes."""
+    RingCoordinator."""
 
-    def __init__(
-        self, etc: Path, membership: Membership, holder: RingCoordinator, facts: Callable[[], ClusterView] | None = None
-    ) -> None:
-        self._facts = facts
+    def __init__(self, etc: Path, membership: Membership, holder: RingCoordinator) -> None:
         self._etc = etc
         self._membership = membership
         self._coordinator = holder
@@ -50,16 +45,12 @@ class MemberChanges:
         if leaving is not None and self._is_without_drives(change):
             note = "the node has no drives in the rings, and will be removed from the members"
             return ChangePlan(self._coordinator.version(), (), notes=(note, *notes))
-        if refusals := self._release_refusals(change):
-            return ChangePlan(self._coordinator.version(), (), refusals)
         plan = self._coordinator.plan(change, usage)
         return plan if plan.refusals else replace(plan, notes=(*plan.notes, *notes))
 
     def apply(self, change: Change, expected_version: int, usage: DriveUsage, key_generation: int) -> RingSet:
         """key_generation: A generation of the cluster key that no node has yet."""
         leaving = _leaving(change, self._membership.require_coordinator())
-        if refusals := self._release_refusals(change):
-            raise ChangeRefused(*refusals)
         if leaving is not None and self._is_without_drives(change):
             rings = self._coordinator.rings()
         else:
@@ -79,9 +70,6 @@ class MemberChanges:
                 except (ChangeRefused, DomainError) as error:  # It must lose its access in any case.
                     _log.error("the drives of the removed node=%s stay in the rings: %s", node.name, error)
             self._membership.change(partial(Members.without_node, node_id=node_id, key_generation=key_generation))
-
-    def _release_refusals(self, change: Change) -> tuple[str, ...]:
-        return tuple(release_refusals(self._facts())) if self._facts and isinstance(change, RaisePower) else ()
 
     def _is_without_drives(self, change: Change) -> bool:
         node: NodeAddress | None = getattr(change, "node", None)

@@ -9,13 +9,12 @@ from __future__ import annotations
 import copy
 import math
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 from objstore.cluster.rebalance.changes import DriveChange, RaisePower, RemoveDrive, RemoveNode, ReplaceDrive
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.plan import ChangePlan
 from objstore.cluster.rebalance.replica_growth import DATABASES
-from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RingManifest
 from objstore.core.policy import Policies
 from objstore.ring.builder.state import BuilderError, RingBuilder
@@ -77,21 +76,6 @@ def _chosen_rings(change: RaisePower, builders: Mapping[str, RingBuilder], polic
             f"there is no builder for the {missing[0]} ring here; run: objstore ring rebuild --cluster DIR"
         )
     return names
-
-
-def release_refusals(facts: ClusterView) -> Iterator[str]:
-    """Yields a refusal for each node that is not known to support a growing power.
-
-    An earlier release would treat all its data as misplaced, and still count as in sync.
-    """
-    for node in facts.nodes:
-        if node.age_s is None:
-            yield (
-                f"{node.name} has not responded to this ring coordinator yet, so its release is unknown; start it, or "
-                f"remove it with: objstore node remove --cluster DIR {node.name} --lost"
-            )
-        elif node.layout is None:
-            yield f"{node.name} runs a release that cannot raise the partition power; upgrade it first"
 
 
 def advanced(builders: Mapping[str, RingBuilder], *, may_begin: bool) -> dict[str, RingBuilder]:

@@ -94,11 +94,9 @@ class StepScheduler:
         if len(running) < majority(len(facts.nodes)):
             waiting.append("a majority of the nodes")
         for node in running:
-            if node.layout is None:
-                waiting.append(f"{node.name} (needs an upgrade)")
-            elif node.layout.behind:
+            if node.layout is not None and node.layout.behind:
                 waiting += [f"{node.name}/{drive}" for drive in node.layout.behind]
-            elif node.layout.version != manifest.version or node.problem:
+            elif node.layout is None or node.layout.version != manifest.version or node.problem:
                 waiting.append(node.name)
         return waiting
 

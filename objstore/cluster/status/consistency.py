@@ -58,7 +58,7 @@ def consistency_lines(
     if unaware:
         more = f" and {len(unaware) - _NAMED_AT_MOST} more" if len(unaware) > _NAMED_AT_MOST else ""
         named = ", ".join(map(format_address, unaware[:_NAMED_AT_MOST]))
-        found.append(f"not guaranteed yet for replicas on servers of Swift or of an earlier release: {named}{more}")
+        found.append(f"not guaranteed for replicas on servers of Swift: {named}{more}")
     if any(reason.what == "ring" for reason in reasons):
         found.append("not guaranteed until all nodes have the same rings and are in sync")
     return found

@@ -61,9 +61,9 @@ def engine_lines(rows: Sequence[Mapping[str, Any]]) -> list[str]:
     stored_format = min((row.get("stored_format", LATEST_FORMAT) for row in packed), default=LATEST_FORMAT)
     if stored_format in _EARLIER_FORMATS:
         release, gain = _EARLIER_FORMATS[stored_format]
-        lines.append(f"Format:   that of release {release}, which allows a rollback; the new format has {gain}")
+        lines.append(f"Format:   that of release {release}; the new format has {gain}")
         command = f"objstore config set --cluster DIR stored_format={LATEST_FORMAT}"
-        lines.append(f"  When all nodes are upgraded, confirm it: {command}")
+        lines.append(f"  Switch to it: {command}")
     return lines
 
 

@@ -28,7 +28,7 @@ _HELD_BYTES_MAX = 1 << 17
 """The most bytes of a request that are held back. The sender of a larger one waits for the handshake."""
 _RESPONSE = HeadLimits(first_line_bytes=256, line_bytes=2048, header_count=32, total_bytes=4096)
 _UNSUPPORTED = (
-    "the server does not prove the cluster key; if it runs Swift or an earlier release, exempt it with: "
+    "the server does not prove the cluster key; if it runs Swift, exempt it with: "
     "objstore traffic --cluster DIR --exempt ADDRESS"
 )
 

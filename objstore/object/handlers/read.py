@@ -121,7 +121,7 @@ class ReadHandler:
             return not_found(stored)
         if is_misread(request.header, stored.headers):
             sender = request.environ.get("REMOTE_ADDR")
-            self._context.logger.warning("proxy=%s: it does not know storage classes; upgrade or remove it", sender)
+            self._context.logger.warning("proxy=%s: it does not know storage classes; replace or remove it", sender)
             return plain(HTTPStatus.FORBIDDEN, OUTDATED_PROXY)  # After a 5xx, it would stop using this drive.
         headers = object_headers(stored)
         etag = compared_etag(request.header, stored.headers, stored.etag)

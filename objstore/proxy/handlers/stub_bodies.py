@@ -52,7 +52,7 @@ class ClassBodies:
             raise ClassUnsupported("Storage classes need consistency = strong, for the cluster and for both policies.")
         if green.monotonic() >= self._supported_until_s:
             if any(outdated_servers(services, place, KNOWS_STUBS)[0] for place in places.values()):
-                raise ClassUnsupported("Some object servers run a release without storage classes. Upgrade them first.")
+                raise ClassUnsupported("Some object servers run Swift, which has no storage classes.")
             self._supported_until_s = green.monotonic() + _SUPPORT_S
 
     def store(

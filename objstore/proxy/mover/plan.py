@@ -164,7 +164,7 @@ def _server_refusals(survey: DriveSurvey) -> Iterator[str]:
     if silent:
         yield f"these drives do not respond: {_some(list(silent))}; start their nodes, or remove the drives"
     if outdated:
-        yield f"these servers run Swift or a release that cannot move buckets: {_some(list(outdated))}; upgrade them"
+        yield f"these servers run Swift, which cannot move buckets: {_some(list(outdated))}"
 
 
 def _some(names: list[str]) -> str:

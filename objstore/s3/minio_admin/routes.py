@@ -36,7 +36,7 @@ _EQUIVALENTS = {
     "(background-)?heal": "The replicators and auditors repair data continuously. See: objstore status",
     ".*config": "Use: objstore config set. For a webhook: mc admin config set ALIAS notify_webhook:ID endpoint=URL",
     "service": "Use: objstore node, objstore down or objstore up",
-    "update$": "Install the new release, and restart each node. See doc/operations/upgrade.md",
+    "update$": "Stop all nodes, and start the new release. See doc/operations/upgrade.md",
     "storageinfo|accountinfo|top/": "Use: objstore status, or objstore bucket list",
     "healthinfo|obdinfo|inspect|profil|speedtest": "Use: objstore doctor",
     "metrics|bandwidth": "Prometheus can read /metrics. See: objstore metrics",

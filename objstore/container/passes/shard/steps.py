@@ -214,7 +214,7 @@ class ShardSteps:
     def _require_support(self, paths: Sequence[str]) -> None:
         for path in {self.peers.place(path)[0]: path for path in paths}.values():
             if not self.peers.are_supported(path):
-                raise ShardingRefused("a container server runs Swift or an earlier release")
+                raise ShardingRefused("a container server runs Swift")
 
     def _store(self, state: RootState, changed: ShardMap) -> RootState:
         return state._replace(map=changed, etag=self._stored(changed, state.etag))

@@ -4,7 +4,6 @@ import argparse
 import io
 import re
 import subprocess
-from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -14,22 +13,18 @@ from objstore.cli.cluster import join_places
 from objstore.cli.cluster.options import tls_options
 from objstore.cli.doctor.schemes import scheme_warnings
 from objstore.cli.terminal import CommandError, Terminal
-from objstore.cluster.agent.admission import Applicant, check_host_name
 from objstore.cluster.agent.client import CoordinatorClient
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.cluster.local.servers import scan_server
 from objstore.cluster.setup.ini_defaults import set_entries
-from objstore.cluster.state.members import MembersError, read
-from objstore.cluster.state.node_state import ClusterView, ObservedNode
-from objstore.cluster.state.ring_install import RingState
+from objstore.cluster.state.members import read
 from objstore.cluster.trust import join_token as tokens
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.server_certificate import certificate_names
 from tests.support.agents import Agents
 from tests.support.cluster import objstore
-from tests.support.members import make_members
 from tests.support.ports import PortBlock
 
 TOKEN = tokens.new("fe" * 32, "127.0.0.1:6199").text()
@@ -318,14 +313,6 @@ def test_a_node_with_a_name_joins_nodes_with_addresses_and_the_settings_do_not_d
         for value, code in (("0.02", 0), ("5", 1)):
             set_entries(conf, "object-auditor", {"cpu_percent": value}, Fs())
             assert agents.blocking(objstore, "config", "diff", first.directory.root)[0] == code
-
-
-def test_the_first_name_is_refused_while_a_node_is_too_old_to_read_it():
-    applicant = Applicant("0" * 16, "", "", "store.lan", 6199, "0" * 64, {}, {})
-    view = ClusterView("n1", 1, {}, (ObservedNode("n2", "10.0.0.2", 0.0, RingState(1, {}), ""),), ())
-    with pytest.raises(MembersError, match="the release of n2 is too old"):
-        check_host_name(applicant, make_members(2), view)
-    check_host_name(replace(applicant, ip="10.0.0.3"), make_members(2), view)
 
 
 @pytest.mark.parametrize(

@@ -240,7 +240,7 @@ def test_an_outdated_proxy_gets_no_stub(world, monkeypatch, caplog):
 def test_no_stub_is_written_while_an_object_server_is_outdated(world, monkeypatch):
     monkeypatch.setattr(dispatch, "KNOWS_STUBS", "x-other")
     refused = world.s3("PUT", world.bucket(), "k", body=BODY, headers=COLD)
-    assert refused.status == 501 and b"Upgrade" in refused.body
+    assert refused.status == 501 and b"no storage classes" in refused.body
 
 
 @pytest.mark.long

@@ -63,7 +63,7 @@ def test_servers_that_are_down_or_of_another_release_refuse_a_move_but_not_its_r
     assert re.search(r"these drives do not respond: 127.0.0.1:\d+/sd1", refusals(world, bucket))
     world.nodes.refuses, world.nodes.unknown_methods = lambda *_: False, {"PROBE"}
     try:
-        assert "run Swift or a release that cannot move buckets" in refusals(world, bucket)
+        assert "run Swift, which cannot move buckets" in refusals(world, bucket)
         world.start(running.name, "gold")
     finally:
         world.nodes.unknown_methods = set()

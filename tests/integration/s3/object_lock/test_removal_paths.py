@@ -413,7 +413,7 @@ def test_a_write_that_would_escape_the_lock_is_refused(nodes, s3, locked):
 def test_lock_is_not_enabled_while_a_server_runs_an_earlier_release(nodes, s3):
     nodes.hidden_headers = {"x-objstore-object-lock"}
     refused = s3("PUT", "too-early", headers=WITH_LOCK)
-    assert refused.code == "NotImplemented" and b"Upgrade" in refused.body
+    assert refused.code == "NotImplemented" and b"object servers lack" in refused.body
     assert s3("HEAD", "too-early").status == 404
 
 

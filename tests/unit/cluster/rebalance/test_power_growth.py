@@ -22,7 +22,7 @@ from objstore.cluster.rebalance.changes import (
 )
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
-from objstore.cluster.rebalance.power_growth import power_advice, release_refusals
+from objstore.cluster.rebalance.power_growth import power_advice
 from objstore.cluster.rebalance.steps import StepScheduler
 from objstore.cluster.setup.ini_templates import swift_conf
 from objstore.cluster.setup.init import InitPlan
@@ -120,7 +120,7 @@ DOWN = {"age_s": None, "layout": None, "problem": "refused"}
     [
         ({"n2": {"layout": LayoutReport(0, ("d1",))}}, "waiting for: n2/d1"),
         ({"n2": {"layout": LayoutReport(1)}}, "waiting for: n2"),
-        ({"n2": {"layout": None}}, "waiting for: n2 (needs an upgrade)"),
+        ({"n2": {"layout": None}}, "waiting for: n2"),
         ({"n2": {"problem": "a ring was copied there by hand"}}, "waiting for: n2"),
         (
             {"n2": DOWN, "n3": DOWN},
@@ -215,11 +215,6 @@ def test_the_present_power_changes_nothing(cluster):
     version = cluster.coordinator.version()
     cluster.apply(RaisePower(4))
     assert cluster.coordinator.version() == version and cluster.text() == ""
-
-
-def test_only_nodes_of_an_earlier_or_unknown_release_are_a_reason_to_refuse(cluster):
-    earlier, unknown = release_refusals(cluster.facts(n2={"layout": None}, n3=DOWN, n4={"age_s": 1e6}))
-    assert earlier.startswith("n2 runs a release") and unknown.startswith("n3 has not responded")
 
 
 @pytest.mark.parametrize("layout", [None, LayoutReport(7, ("d1",))])
