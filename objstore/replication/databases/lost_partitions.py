@@ -35,7 +35,8 @@ class LostPartitions:
     def is_lost(self, database: Database) -> bool:
         """Returns whether the partition of a stale replica has lost more drives than it tolerates.
 
-        The drive then has its marker. Raises DomainError.
+        The drive then has its marker. The destination of the only replica also counts as lost while its source is
+        silent, because a proxy with a newer ring may already rely on it alone. Raises DomainError.
         """
         ring, location = self._node.ring.find(), database.location
         if ring is None:
@@ -48,8 +49,9 @@ class LostPartitions:
             return False
         on_drive = partial(self._node.databases.threads.run_short, location.device_path)
         with disk_errors(location.device):
-            if self._inheritance.examine(location.device, ring, [partition], on_drive).lost:
-                return True
+            verdicts = self._inheritance.examine(location.device, ring, [partition], on_drive)
+        if verdicts.lost or (verdicts.undecided and len(ring.primaries(partition)) == 1):
+            return True
         self._tolerated.add((location.device, partition))
         return False
 

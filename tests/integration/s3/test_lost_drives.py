@@ -1,12 +1,14 @@
 """The successors of more lost drives than a partition tolerates deny nothing until the loss is accepted."""
 
 import shutil
+from array import array
 from collections import Counter
 from contextlib import ExitStack, closing
 from unittest.mock import patch
 
 import pytest
 
+from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import STALE_PARTITIONS, SyncStateStore, mark_stale
 from objstore.core.policy import ErasureScheme
 from objstore.object.passes.replicate.factory import factory
@@ -14,7 +16,9 @@ from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
 from objstore.replication import backfill
 from objstore.replication.databases import healing
 from objstore.replication.losses.inheritance import LossInheritance
+from objstore.ring.formats.ring_file import load, save
 from objstore.ring.heirs import as_heir
+from objstore.ring.model import Move, Ring, RingHeader
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from tests.integration.s3.test_lost_objects import DAMAGED, outcome
@@ -143,6 +147,25 @@ def test_a_listed_object_gets_503_after_the_backfill_of_its_drives(make, layout,
         check_store(world.nodes.directory)
     accept_all_losses(world.nodes.directory)
     assert (world.stale_after_passes(3), world.outcomes()[:2]) == (0, [404, 200])
+
+
+def test_the_destination_of_a_lost_source_denies_nothing_before_it_has_the_ring_of_the_removal(make):
+    world = make(nodes=2, replicas=1)
+    nodes, path = world.nodes, world.nodes.directory / "container.ring.gz"
+    container = nodes.proxy().new_container()
+    world.stale_after_passes(1)
+    ring, secrets = load(path), load_cluster(nodes.directory).secrets
+    partition = ring.partition(secrets.digest(*container.split("/")[2:]))
+    source = ring.rows[0][partition]
+    header, rows = RingHeader(ring.part_shift), [array("H", ring.rows[0])]
+    rows[0][partition] = destination = 1 - source
+    save(Ring(header, rows, ring.devices, {partition: Move(source, destination)}), path)
+    nodes.stop(destination)
+    nodes.start(destination)
+    nodes.refuses = lambda kind, node, environ: (kind, node) == ("container", source)
+    assert nodes.proxy().head(container).status == 503
+    save(Ring(header, rows, ring.devices), path)
+    assert nodes.proxy().head(container).status == 503
 
 
 def test_two_added_replicas_are_no_loss(make, monkeypatch):
