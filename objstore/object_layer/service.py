@@ -189,9 +189,12 @@ class ObjectService:
         record: Mapping[str, str],
         unused: Sequence[int],
         chosen: Sequence[UploadedPart] = (),
+        *,
+        may_be_lost: bool = False,
     ) -> SubResponse:
         """Executes the PUT of an upload's manifest, and ends the upload as StoredUpload.complete() does."""
-        return self._upload(request, upload).complete(partial(self.put, request), record, unused, chosen)
+        put = partial(self.put, request)
+        return self._upload(request, upload).complete(put, record, unused, chosen, may_be_lost=may_be_lost)
 
     def release_parts(self, request: ObjectRequest, key: str, upload: str) -> SubResponse:
         """Executes the release that the expirer has found in its queue. The request names the bucket."""

@@ -57,6 +57,7 @@ from objstore.core.uploads import (
 from objstore.core.version_names import NULL, NULL_MARK, VERSION_ID, follow_up_timestamp, parse_version_name
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing_rows import Row
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.response import response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
@@ -438,6 +439,8 @@ class StoredUpload:
         record: Mapping[str, str],
         unused: Sequence[int],
         chosen: Sequence[UploadedPart] = (),
+        *,
+        may_be_lost: bool = False,
     ) -> SubResponse:
         """Stores the object with put(), and deletes the upload's record and unused parts.
 
@@ -448,9 +451,12 @@ class StoredUpload:
         record: The headers of the completion record. A native upload has none.
         unused: The parts that the object does not have. They stay if another completion may have chosen them.
         chosen: The parts that it has. The completion is refused with PartReplaced if one of them may be replaced.
+        may_be_lost: An attempt has met damage. No condition can be evaluated for a lost object, so it is replaced
+        without excluding other completions.
         """
         is_native, mark = self.is_native, CompletionMark(self._store, self._at(self.name), self._record)
-        own_marker, has_passed, is_exclusive = ZERO, False, self._is_exclusive
+        own_marker, has_passed = ZERO, False
+        is_exclusive = self._is_exclusive and not (may_be_lost and self._is_object_lost())
 
         def prepare(found: Mapping[str, str]) -> None:
             nonlocal own_marker
@@ -516,6 +522,14 @@ class StoredUpload:
     def _is_exclusive(self) -> bool:
         """Whether only one completion stores an object."""
         return self.is_native and not stores_before_condition(self._request.info)
+
+    def _is_object_lost(self) -> bool:
+        met_damage.set(None)
+        try:
+            self._store.head(self._key)
+        except StoreUnavailable:
+            return met_damage.get() is not None
+        return False
 
     def _check_incomplete(self) -> None:
         """Raises if the upload has an object or has ended. An object can be deleted, so the record is read last."""

@@ -23,7 +23,7 @@ from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.removal_check import stored_request
 from objstore.proxy.entries.survey import EntriesUnavailable, KeySurvey, name_at
-from objstore.proxy.moves.forms import FormUnavailable, Names, SpanningReader, current_form
+from objstore.proxy.moves.forms import FormUnavailable, Names, PolicyForm, SpanningReader, current_form
 from objstore.proxy.moves.retirement import is_replaced, retire
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.listing_witness import RowsUnavailable, listed_entries
@@ -98,7 +98,7 @@ class KeyReader:
         """Reads the headers of the latest entry below a position."""
         surveys = self.surveys()
         for _ in range(_ROUNDS_MAX):
-            positions = [survey.read(survey.head_of, below=position)[0] for survey in surveys]
+            positions = [survey.read(survey.head_of, below=position, may_be_lost=True)[0] for survey in surveys]
             if (latest := self.latest_among(positions, "HEAD", self.headers())) is not None:
                 return latest
         raise EntriesUnavailable
@@ -152,8 +152,13 @@ class KeyReader:
     def surveys(self) -> list[KeySurvey]:
         return [KeySurvey(self._services, self._environ, self._names, index) for index in sorted(self._policies)]
 
-    def latest_among(self, positions: Sequence[Position], method: str, headers: Headers) -> LatestRead | None:
-        """Reads the latest of the entries that the policies have reported, or returns None if that is gone."""
+    def latest_among(
+        self, positions: Sequence[Position], method: str, headers: Headers, *, may_be_lost: bool = False
+    ) -> LatestRead | None:
+        """Reads the latest of the entries that the policies have reported, or returns None if that is gone.
+
+        may_be_lost: Return an entry of which only damage markers remain, with the time of its last change alone.
+        """
         position = max(positions)
         if not position.ticks:
             return LatestRead(position, ObjectReadResult(HTTPStatus.NOT_FOUND, {}))
@@ -162,6 +167,8 @@ class KeyReader:
         if found.is_found:
             return LatestRead(position, found)
         if found.status != HTTPStatus.NOT_FOUND:
+            if may_be_lost and (form := current_form(self._forms(name))).is_lost:
+                return LatestRead(position, ObjectReadResult(found.status, {CHANGED: form.times.touched.internal}))
             raise EntriesUnavailable
         if len(self._policies) > 1:
             self._retire_removed(name)
@@ -170,7 +177,7 @@ class KeyReader:
     def _read_moving(self, method: str, headers: Headers) -> LatestRead:
         surveys, before = self.surveys(), None
         for _ in range(_ROUNDS_MAX):
-            positions = [survey.read(survey.head_of)[0] for survey in surveys]
+            positions = [survey.read(survey.head_of, may_be_lost=True)[0] for survey in surveys]
             state = positions, [survey.greatest for survey in surveys]
             # An entry that the previous round did not see has been added since, and so was the latest one meanwhile.
             if before is not None and (state == before or max(positions) > max(before[0])):
@@ -181,11 +188,14 @@ class KeyReader:
 
     def _retire_removed(self, name: str) -> None:
         """Removes the form that one policy still has of an entry whose tombstone is in the other."""
-        try:
-            forms = SpanningReader(self._services, self._environ, (*self._names[:2], name), self._policies).forms()
-        except FormUnavailable:
-            raise EntriesUnavailable from None
+        forms = self._forms(name)
         current = current_form(forms).times
         for form in forms:
             if is_replaced(form, current.data):
                 retire(self._services, self._environ, form)
+
+    def _forms(self, name: str) -> list[PolicyForm]:
+        try:
+            return SpanningReader(self._services, self._environ, (*self._names[:2], name), self._policies).forms()
+        except FormUnavailable:
+            raise EntriesUnavailable from None

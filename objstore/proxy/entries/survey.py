@@ -83,15 +83,18 @@ class KeySurvey:
         return self._services.object_place(self.policy_index, *self._names[:2], name)
 
     def read(
-        self, read_entry: Callable[[str], ObjectReadResult], below: Position | None = None
+        self, read_entry: Callable[[str], ObjectReadResult], below: Position | None = None, *, may_be_lost: bool = False
     ) -> tuple[Position, ObjectReadResult]:
-        """Returns the position of the latest entry, or of the next `below` one, and read_entry() of its name."""
+        """Returns the position of the latest entry, or of the next `below` one, and read_entry() of its name.
+
+        may_be_lost: Also return an entry of which only damage markers remain. Another policy may have a later one.
+        """
         for _ in range(_ROUNDS_MAX):
             position = self._candidate(below=below)[0]
             if not position.ticks:
                 return position, ObjectReadResult(HTTPStatus.NOT_FOUND, {})
             found = read_entry(name_at(self._names[2], position))
-            if self._is_confirmed(position, found):
+            if (may_be_lost and found.lost is not None) or self._is_confirmed(position, found):
                 return position, found
         raise EntriesUnavailable
 

@@ -257,7 +257,8 @@ class EntryAddition:
     def _read_agreed(self, reader: KeyReader) -> LatestRead:
         for _ in range(_ORIGINAL_IDS):
             self._heads = [each.survey.agreed_head() for each in self._promises]
-            if latest := reader.latest_among([*map(Position.of, self._heads)], "HEAD", reader.headers()):
+            positions = [*map(Position.of, self._heads)]
+            if latest := reader.latest_among(positions, "HEAD", reader.headers(), may_be_lost=not self._is_conditional):
                 return latest
         raise EntriesUnavailable
 

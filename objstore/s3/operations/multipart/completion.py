@@ -37,6 +37,7 @@ from objstore.http.server.gateways import url_scheme
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import KnownSegment
+from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.response import Response
 from objstore.object_layer.service import ObjectService
 from objstore.object_layer.uploads import StoredUpload, UploadedPart
@@ -261,8 +262,11 @@ def _store_object(
     known = {S3_ETAG: result.etag, POLICY_VALUES: stored_values(call), ENCRYPTION: result.encryption}
     record = {name: value for name, value in {**known, checksums.STORED: stored_checksum}.items() if value}
     store = partial(ObjectService.complete_upload, upload=upload.id, record=record, unused=unused, chosen=parts)
-    facts = {keys.OBJECT_CALL: store, keys.SEGMENTS: segments}
-    response = call.forward("PUT", query=_PUT_MANIFEST, headers=headers, condition=condition, facts=facts)
+    put = partial(call.forward, "PUT", query=_PUT_MANIFEST, headers=headers, condition=condition)
+    response = put(facts={keys.OBJECT_CALL: store, keys.SEGMENTS: segments})
+    if response.status == HTTPStatus.SERVICE_UNAVAILABLE and met_damage.get() is not None:
+        response.discard()
+        response = put(facts={keys.OBJECT_CALL: partial(store, may_be_lost=True), keys.SEGMENTS: segments})
     if not response.is_success:
         raise call.failure(response)
     response.discard()
