@@ -2,6 +2,9 @@
 
 from dataclasses import replace
 
+import pytest
+
+from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.middleware.auth.tempauth import root_keys
 from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KeyPair, KeyPairs, parse_pairs
 
@@ -16,6 +19,7 @@ def test_a_pair_whose_secret_is_unknown_is_listed_but_verifies_nothing(monkeypat
 
     assert "password" not in line and not KeyPair.parse(CHOSEN_LINE, line).is_revoked
     root_keys.hold(pair.id, "an earlier password")
-    assert usable() is None
+    with pytest.raises(UserDirectoryUnavailable):
+        usable()
     root_keys.hold(pair.id, pair.secret)
     assert usable().secret == pair.secret
