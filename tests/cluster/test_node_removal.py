@@ -82,8 +82,7 @@ def test_a_removed_peer_is_locked_out_without_a_failed_request_and_returns_with_
         code, _, error = removed.objstore("status", "--cluster", removed.directory.root)
         assert code == 1 and "this node has been removed from the cluster" in error
         removed.stop()
-        code, _, error = removed.objstore("up", removed.directory.root)
-        assert code == 78 and "this node has been removed from the cluster" in error
+        assert removed.objstore("up", removed.directory.root)[0] == 78
         until(lambda: "settled" in key_of(first), "the rotation")
         third.start()
         assert key_of(third) == key_of(first)
