@@ -11,9 +11,11 @@ from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.server import ROLE_PORTS, ServerSettings
 from objstore.config.settings import reads
 from objstore.config.sync_realms import LiveRealms
+from objstore.consistency import quota_claims
 from objstore.container.account_update import AccountUpdates, Send
 from objstore.container.batch_reports import BatchReports
 from objstore.container.handlers import feed, put, read, replicate, rows, shards
+from objstore.container.handlers.quota_claims import reserve
 from objstore.container.handlers.sharding import ShardingHandler
 from objstore.container.reporter import CountReporter
 from objstore.container.service import ContainerService
@@ -41,6 +43,7 @@ from objstore.runtime.net.listen import format_address
 from objstore.wire import shard_range
 from objstore.wire.check import CHECK
 from objstore.wire.name_claim import CLAIM
+from objstore.wire.quota_claim import RESERVE
 from objstore.wire.row_feed import FEED
 from objstore.wire.sharding import SHARD
 from objstore.wire.update_targets import UpdateTarget, targets_of
@@ -115,6 +118,7 @@ def make_app(
     own: dict[str, Handler] = {
         WRITES: writes,
         CLAIM: partial(rows.claim, service),
+        RESERVE: partial(reserve, quota_claims.create()),
         FEED: partial(feed.follow_rows, service),
         CHECK: database_check_handler(service.node),
     }

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain, repeat
 
-from objstore.core.errors import BodyTooLarge
+from objstore.core.errors import BodyTooLarge, RetryNeeded
 
 EXCEEDED = "Upload exceeds quota."
 """The start of every quota error. Swift's clients recognize this sentence."""
@@ -37,6 +37,10 @@ class QuotaExceeded(BodyTooLarge):
         self.breaches = breaches
 
 
+class QuotaUnavailable(RetryNeeded):
+    """It cannot be decided now whether an upload fits."""
+
+
 def quota_message(breaches: Iterable[QuotaBreach]) -> str:
     """Returns the message for an upload that does not fit. It names each exceeded quota and its usage."""
     sentences = [
@@ -64,6 +68,18 @@ class QuotaUsage:
 
     size_bytes: int = 0
     count: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class HeldClaim:
+    """An upload's claim on a container's quota.
+
+    others: The sum of the claims that other uploads held when this one was granted.
+    release: Ends the claim after this many seconds.
+    """
+
+    others: QuotaUsage
+    release: Callable[[int], None]
 
 
 Quotas = tuple[tuple[int | None, int], ...]

@@ -20,7 +20,7 @@ from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT
 from objstore.config.priority import PrioritySettings
 from objstore.config.server import CLIENT_FACING_ROLES
-from objstore.consistency import leases
+from objstore.consistency import leases, quota_claims
 from objstore.core.limits import Limits
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.protocol.head import BACKEND_LIMITS, HeadLimits
@@ -81,6 +81,7 @@ def programs(
     # The shared memory is created before the fork, so that all workers see each other's changes.
     generations.create()
     leases.create()
+    quota_claims.create()
     losses.shared_rows()
     pacing.create()
     servers = tuple(servers)

@@ -38,13 +38,24 @@ def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllo
     return QuotaAllowance(((max_bytes, used_bytes),), ((max_objects, used_count),), names=(CONTAINER_QUOTA,))
 
 
-def remaining_for_segments(environ: Environ, account: str, container: str) -> QuotaAllowance:
-    """Returns what the quota of BUCKET leaves for BUCKET_segments, whose objects count only with their bytes.
+def has_quota(environ: Environ, account: str, container: str) -> bool:
+    """Returns whether quotas_of_upload() finds any. It fetches no usage."""
+    infos: InfoService = environ[INFO]
+    meta = infos.container(environ, account, container).meta
+    if limit_of(meta, "quota-bytes") is not None or limit_of(meta, "quota-count") is not None:
+        return True
+    bucket = bucket_of(container)
+    return bucket is not None and limit_of(infos.container(environ, account, bucket).meta, "quota-bytes") is not None
+
+
+def quotas_of_upload(environ: Environ, account: str, container: str) -> list[QuotaAllowance]:
+    """Returns what remains of a container's own quota and, for BUCKET_segments, of the bytes of BUCKET.
 
     Raises Damaged.
     """
-    quota = NO_QUOTA if (bucket := bucket_of(container)) is None else remaining_quota(environ, account, bucket)
-    return NO_QUOTA if quota.size_bytes is None else replace(quota, of_count=())
+    of_bucket = NO_QUOTA if (bucket := bucket_of(container)) is None else remaining_quota(environ, account, bucket)
+    found = remaining_quota(environ, account, container), replace(of_bucket, of_count=())
+    return [quota for quota in found if quota.is_limited]
 
 
 def _usage(environ: Environ, account: str, container: str) -> tuple[int, int]:

@@ -149,6 +149,11 @@ class ObjectRequest(NamedTuple):
     def add_terms(self, terms: WriteTerms) -> None:
         terms.apply(self.environ)
 
+    def claim_quota(self, size_bytes: int) -> None:
+        """Makes a PUT without a body count with this size for concurrent ones. The quota filter handles its errors."""
+        if (claim := self.environ.get(keys.CLAIMS_QUOTA)) is not None:
+            claim(size_bytes)
+
     def before_commit(self, check: Check) -> None:
         """Makes a PUT call check() when its body has arrived and is verified."""
         self.environ[keys.BEFORE_COMMIT] = chained(self.environ.get(keys.BEFORE_COMMIT), check)

@@ -70,6 +70,7 @@ def check_quotas(request: ObjectRequest) -> None:
         access = request.restore_terms.access
         access = replace(access, bucket=replace(access.bucket, quotas=request.quotas))
         require(admission_refusal(access, partial(_denial, request)))
+        request.claim_quota(access.wanted.size_bytes if access.wanted else 0)
 
 
 def _as_creation(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:

@@ -26,11 +26,13 @@ from objstore.core.errors import (
     BodyTooLarge,
     ClientDisconnected,
     ClientTooSlow,
+    Damaged,
     InvalidName,
     UnknownPolicy,
 )
 from objstore.core.http.headers import title
 from objstore.core.names import ClientPath
+from objstore.core.quota import QuotaUnavailable
 from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
@@ -274,6 +276,8 @@ class ProxyApp:
             return response_for_error(HTTPStatus.BAD_REQUEST, error)
         except BodyTooLarge as error:
             return response_for_error(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error)
+        except (QuotaUnavailable, Damaged) as error:
+            return response_for_error(HTTPStatus.SERVICE_UNAVAILABLE, error)
         except ClientDisconnected:
             return page(CLIENT_CLOSED_REQUEST)
         except ClientTooSlow:

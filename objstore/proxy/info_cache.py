@@ -30,6 +30,7 @@ from objstore.core.http.headers import is_true
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import SHARDS_PREFIX, text_of
 from objstore.core.policy import Policy
+from objstore.core.quota import HeldClaim
 from objstore.core.stubs import without_stub
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import LINK_TARGET, VERSION_ID
@@ -46,6 +47,7 @@ from objstore.proxy.headers import trace_headers
 from objstore.proxy.moves.forms import Names, object_reader, spanned_policies
 from objstore.proxy.object_policy import names_policy, object_policy
 from objstore.proxy.policy_types.interface import ObjectReader, ObjectReadResult
+from objstore.proxy.quota_claims import claim_quota
 from objstore.proxy.read.database_quorum import DatabaseQuorumRead
 from objstore.proxy.services import REPLICATION_FLAG, RingLocation, Services, uses_replication
 from objstore.proxy.shards.deletion import head_of_deleted_root
@@ -163,6 +165,9 @@ class InfoCache:
                 routes = routes_of(self._services, _own_request(environ), root, info.shard_generation)
                 info = self.container_leased(environ, *routes.listed_for(obj).split("/"))
         return not (info.is_damaged or info.lacks_rows)
+
+    def claim_quota(self, environ: Environ, account: str, container: str, size_bytes: int) -> HeldClaim:
+        return claim_quota(self._services, environ, account, container, size_bytes)
 
     def container_with_rows(self, environ: Environ, account: str, container: str) -> ContainerInfo:
         """Returns the current info, counting every object that a majority has."""

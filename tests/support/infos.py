@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
+from objstore.core.quota import HeldClaim, QuotaUsage
 
 
 class FixedInfos:
@@ -23,6 +24,9 @@ class FixedInfos:
 
     def is_counted(self, environ, account, container, obj):
         return True
+
+    def claim_quota(self, environ, account, container, size_bytes):
+        return HeldClaim(QuotaUsage(), lambda keep_s: None)
 
     def container(self, environ, account, container, *, fresh=False):
         self.asked.append(f"{account}/{container}")

@@ -34,7 +34,7 @@ APIS = (SWIFT, S3, OTHER, CLUSTER)
 METHODS = (
     "GET", "HEAD", "PUT", "POST", "DELETE", "COPY", "OPTIONS",
     "REPLICATE", "SSYNC", "UPDATE", "BATCH", "COLLECT", "PROMISE", "PROBE", "SPREAD", "TIMES", "WRITES",
-    "CLAIM", "ROWS", "FEED", "SHARD", "STAGE", "COMMIT", "ABORT", "DISCARD", "CHECK", OTHER,
+    "CLAIM", "RESERVE", "ROWS", "FEED", "SHARD", "STAGE", "COMMIT", "ABORT", "DISCARD", "CHECK", OTHER,
 )  # fmt: skip
 """The values of the label method. Those from REPLICATE to CHECK occur only between servers."""
 STATUSES = (*map(str, KNOWN), OTHER)

@@ -15,6 +15,7 @@ from objstore.core.existence import ContainerProof
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import ClientPath, client_path
 from objstore.core.policy import Policy
+from objstore.core.quota import HeldClaim
 from objstore.core.timestamp import Timestamp
 from objstore.http.body import TransferBody
 
@@ -122,6 +123,8 @@ COPIES_TAGS = "objstore.copies_tags"
 """Present if this GET reads the source of a copy that inherits the source's tags."""
 QUOTAS = "objstore.quotas"
 """The QuotaAllowance of each quota that this PUT has passed. A restore needs them, because its request has no body."""
+CLAIMS_QUOTA = "objstore.claims_quota"
+"""UploadClaim.take() of a PUT in a container with a quota, with which a restore claims its true size."""
 REGION = "objstore.region"
 """The store's S3 region. It is absent in a pipeline without the S3 API."""
 MINIO_GRANTS = "objstore.minio_grants"
@@ -227,6 +230,9 @@ class InfoService(Protocol):
 
     def is_counted(self, environ: Environ, account: str, container: str, obj: str) -> bool:
         """Returns whether a write of this name would reach the counts. A database that has lost rows reports none."""
+
+    def claim_quota(self, environ: Environ, account: str, container: str, size_bytes: int) -> HeldClaim:
+        """Makes an upload that the counts still lack known to all proxies. Raises QuotaUnavailable."""
 
     def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
         """Returns the current version of an object as a quorum of its replicas reports it, never from the cache."""

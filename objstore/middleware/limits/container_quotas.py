@@ -2,9 +2,10 @@
 
     X-Container-Meta-Quota-Bytes, X-Container-Meta-Quota-Count     set by the owner, and validated when set
 
-The usage of a container with a quota is fetched for each upload, so only concurrent uploads can exceed the quota
-together. An upload of unknown length is aborted once it exceeds the remaining quota (quota_body.py). quota_usage.py
-defines what counts as usage. No quota refuses what the paired site has already accepted.
+The usage of a container with a quota is fetched for each upload. The deciding check counts concurrent uploads too
+(upload_claim.py). For a long body it runs when that has arrived, so that a slow client keeps nobody waiting. An upload
+of unknown length is aborted once it exceeds the remaining quota (quota_body.py). quota_usage.py defines what counts as
+usage. No quota refuses what the paired site has already accepted.
 """
 
 from __future__ import annotations
@@ -18,18 +19,23 @@ from objstore.config.settings import Settings, reads
 from objstore.core.errors import Damaged
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.quota import EXCEEDED, NO_QUOTA, QuotaAllowance, QuotaExceeded, QuotaUsage, is_settable
+from objstore.core.quota import EXCEEDED, QuotaAllowance, QuotaExceeded, QuotaUnavailable, QuotaUsage, is_settable
 from objstore.core.replicas import SITE_PEER
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
-from objstore.http.wsgi.environ import INFO, QUOTAS, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.environ import CLAIMS_QUOTA, INFO, QUOTAS, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import HTML, Response, page, response_for_error
-from objstore.middleware.limits.quota_body import limit_body_to_quota
-from objstore.object_access.quota_usage import freed_by_upload, remaining_for_segments, remaining_quota
+from objstore.http.wsgi.response import HTML, Response, page, response_for_error, retry_needed
+from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.middleware.limits.quota_body import QuotaBody, limit_body_to_quota
+from objstore.middleware.limits.upload_claim import UploadClaim
+from objstore.object_access.quota_usage import freed_by_upload, has_quota, quotas_of_upload
 
 _SET = {"HTTP_X_CONTAINER_META_QUOTA_BYTES": "bytes", "HTTP_X_CONTAINER_META_QUOTA_COUNT": "count"}
+_SHORT_BYTES = 65536
+"""A body up to this size is checked only once, before it arrives."""
+_ANY_BYTES = 1 << 62
 
 
 @dataclass(frozen=True)
@@ -42,27 +48,48 @@ class ContainerQuotas:
         self._app = app
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        refused = None
-        if environ["REQUEST_METHOD"] in ("PUT", "POST"):
-            path = client_path_of(environ)
-            if path is not None and path.container is not None:
-                refused = _setting_refusal(environ) if path.obj is None else self._upload_refusal(environ, path)
-        body: Iterable[bytes] = (refused or self._app)(environ, start_response)
-        return body
+        app, method = self._app, environ["REQUEST_METHOD"]
+        if method in ("PUT", "POST") and (path := client_path_of(environ)) is not None and path.container is not None:
+            if path.obj is None:
+                app = _setting_refusal(environ) or app
+            elif method == "PUT" and not environ.get(SITE_PEER):
+                if has_quota(environ, path.account or "", path.container):
+                    response = self._upload(environ, path)
+                    start_response(response.status_line, response.header_list)
+                    return response.body
+        return app(environ, start_response)
 
-    def _upload_refusal(self, environ: Environ, path: ClientPath) -> Response | None:
-        if environ["REQUEST_METHOD"] != "PUT" or environ.get(SITE_PEER):
-            return None
-        assert path.account is not None and path.container is not None
+    def _upload(self, environ: Environ, path: ClientPath) -> SubResponse:
+        claim, is_stored = UploadClaim(self._app, environ, path), False
+        info = environ[INFO].container(environ, path.account, path.container)
         try:
-            quotas = [each(environ, path.account, path.container) for each in (remaining_quota, remaining_for_segments)]
+            response = call(self._refusal(environ, path, info, claim) or self._app, environ)
+            is_stored = response.is_success
+            return response
+        except QuotaExceeded as error:
+            refused = over_quota(Request(environ), info.write_acl, error)
+        except QuotaUnavailable as error:
+            refused = retry_needed(str(error))
         except Damaged as error:
-            return damaged(error)
+            refused = damaged(error)
+        finally:
+            claim.release(is_stored)
+        return call(refused, environ)
+
+    def _refusal(self, environ: Environ, path: ClientPath, info: ContainerInfo, claim: UploadClaim) -> Response | None:
+        """Checks an upload before its body, and arranges its claim. Raises what UploadClaim.take() does."""
+        size = Request(environ).content_length
+        is_short = size is not None and size <= _SHORT_BYTES
+        if is_short:
+            quotas = claim.take(size or 0)
+        else:
+            quotas = quotas_of_upload(environ, path.account or "", path.container or "")
         for quota in quotas:
-            if quota is not NO_QUOTA:
-                info = environ[INFO].container(environ, path.account, path.container)
-                if (refused := upload_refusal(self._app, environ, info, quota)) is not None:
-                    return refused
+            if (refused := upload_refusal(self._app, environ, info, quota)) is not None:
+                return refused
+        if not is_short:
+            environ["wsgi.input"] = QuotaBody(environ["wsgi.input"], size or _ANY_BYTES, at_end=claim.take)
+        environ[CLAIMS_QUOTA] = claim.take
         return None
 
 

@@ -1,0 +1,109 @@
+"""Concurrent uploads through several proxies store exactly what a bucket's quota allows."""
+
+from collections import Counter
+
+import pytest
+
+from objstore.middleware.limits import upload_claim
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire.quota_claim import RESERVE
+from tests.integration.s3.test_segments_of_buckets import Films
+from tests.support.both_apis import Site
+from tests.support.iam import OWNER
+from tests.support.storage_nodes import StorageNodes
+
+UPLOADS, FITTING = 8, 3
+SMALL, LARGE = 1000, 100_000
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("nodes")) as nodes:
+        yield nodes
+
+
+@pytest.fixture(scope="module")
+def sites(nodes):
+    return [Site(nodes.proxy()) for _ in range(2)]
+
+
+@pytest.fixture
+def films(sites):
+    return Films(sites[0])
+
+
+def stored_count(sites, upload):
+    """Calls upload(site, number) concurrently. Every upload must be stored or refused for the quota."""
+    replies = bounded_map(UPLOADS, lambda number: upload(sites[number % 2], number), range(UPLOADS))
+    outcomes = Counter(each.status < 300 or b"exceeds quota" not in each.body and each.status for each in replies)
+    assert outcomes.keys() <= {True, False}, outcomes
+    return outcomes[True]
+
+
+@pytest.mark.parametrize(("suffix", "size"), [("", SMALL), ("_segments", LARGE)])
+def test_objects_and_segments(films, sites, suffix, size):
+    films.set(x_container_meta_quota_bytes=str(FITTING * size))
+    path = f"/{films.name}{suffix}"
+    assert (
+        stored_count(sites, lambda site, number: site.swift(OWNER, "PUT", f"{path}/{number}", bytes(size))) == FITTING
+    )
+
+
+def test_the_number_of_objects(films, sites):
+    films.set(x_container_meta_quota_count=str(FITTING))
+    assert stored_count(sites, lambda site, number: site.s3(OWNER, "PUT", f"/{films.name}/{number}")) == FITTING
+
+
+def test_bodies_of_unknown_length(films, sites):
+    def upload(site, number):
+        token = {"x-auth-token": site._token(OWNER)}
+        return site.put(f"/v1/AUTH_main/{films.name}/{number}", token, chunks=[bytes(SMALL)] * 2)
+
+    films.set(x_container_meta_quota_bytes=str(FITTING * 2 * SMALL))
+    assert stored_count(sites, upload) == FITTING
+
+
+def test_parts(films, sites):
+    films.set(x_container_meta_quota_bytes=str(FITTING * LARGE))
+    part = f"/{films.name}/o?uploadId={films('POST', '/o?uploads').text('UploadId')}&partNumber="
+    assert (
+        stored_count(sites, lambda site, number: site.s3(OWNER, "PUT", f"{part}{number + 1}", bytes(LARGE))) == FITTING
+    )
+
+
+def test_restores(films, sites):
+    films.set_versioning("Enabled")
+    restore = f"version-id={films.put('o', bytes(SMALL))}&restore"
+    films.set(x_container_meta_quota_bytes=str((1 + FITTING) * SMALL))
+    assert stored_count(sites, lambda site, _: site.swift(OWNER, "PUT", f"/{films.name}/o", query=restore)) == FITTING
+
+
+def test_replacements_in_a_full_bucket_take_turns(films, sites):
+    films.put("o", bytes(SMALL))
+    films.set(x_container_meta_quota_bytes=str(SMALL))
+    assert stored_count(sites, lambda site, _: site.s3(OWNER, "PUT", f"/{films.name}/o", bytes(SMALL))) == UPLOADS
+
+
+def test_the_next_server_takes_the_claims_of_one_that_fails(films, sites, nodes, monkeypatch):
+    films.set(x_container_meta_quota_count=str(FITTING + 1))
+    films.put("first", b"")
+    arbiter = next(node for _, node, method, *_ in reversed(nodes.seen) if method == RESERVE)
+    monkeypatch.setattr(nodes, "refuses", lambda kind, node, _: (kind, node) == ("container", arbiter))
+    assert stored_count(sites, lambda site, number: site.s3(OWNER, "PUT", f"/{films.name}/{number}")) == FITTING
+
+
+@pytest.mark.parametrize("size", [SMALL, LARGE])
+def test_a_claim_that_is_never_released_causes_no_413(films, sites, monkeypatch, size):
+    films.set(x_container_meta_quota_bytes=str(2 * size))
+    with monkeypatch.context() as patch:
+        patch.setattr(upload_claim.UploadClaim, "release", lambda *_: None)
+        films.put("a", bytes(size))
+    monkeypatch.setattr(upload_claim, "WAIT_S", 0.0)
+    reply = films("PUT", "/b", bytes(size))
+    assert reply.status == 503 and b"Other uploads" in reply.body and films("HEAD", "/b").status == 404
+
+
+def test_a_bucket_without_a_quota_claims_nothing(films, nodes):
+    before = len(nodes.asked("container", RESERVE))
+    films.store("a")
+    assert len(nodes.asked("container", RESERVE)) == before
