@@ -2,6 +2,8 @@
 
 import os
 
+import pytest
+
 from objstore.consistency.quota_claims import QuotaClaims
 from objstore.core.quota import QuotaUsage
 
@@ -25,6 +27,7 @@ def test_a_full_row_grants_nothing_until_a_claim_ends():
     assert claims.grant("a/c", 4, 600).others == QuotaUsage(2, 1)
 
 
+@pytest.mark.filterwarnings("ignore:Using fork:DeprecationWarning")
 def test_workers_see_and_end_each_others_claims():
     claims = QuotaClaims(4)
     (reading, writing), (waiting, ending) = os.pipe(), os.pipe()
