@@ -9,7 +9,7 @@ from objstore.authz.operation import GrantedBy, KeyCoverage, Permission
 from objstore.authz.request_parser import operation_of
 from objstore.core.info import ContainerInfo
 from objstore.core.names import wsgi_of
-from objstore.core.segment_names import possible_keys
+from objstore.core.segment_names import keys_before, possible_keys
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request_notes import REQUEST_NOTES
@@ -28,8 +28,7 @@ def requests_for_bucket(environ: Environ, bucket: str, info: ContainerInfo) -> I
     if operation.extent is KeyCoverage.PREFIX:
         yield request_for_key(environ, bucket, info, name, KeyCoverage.PREFIX)
         # Any name can follow the prefix, so its segments may belong to each key that precedes one of its slashes.
-        found = [name[:at] for at, character in enumerate(name) if at and character == "/"]
-        yield from (request_for_key(environ, bucket, info, key, KeyCoverage.KEY) for key in found)
+        yield from (request_for_key(environ, bucket, info, key, KeyCoverage.KEY) for key in keys_before(name))
     else:
         yield from (request_for_key(environ, bucket, info, key, operation.extent) for key in possible_keys(name))
 

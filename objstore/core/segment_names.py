@@ -15,6 +15,8 @@ import hashlib
 import re
 
 SUFFIX = "_segments"
+HAS_FOREIGN_SEGMENTS = "objstore-foreign-segments"
+"""The system metadata of a bucket that has had a manifest whose segments are not named after its key."""
 _NAME_CHARACTERS = 256
 _conventional = re.compile(
     r"(.+?)/(?:objstore/[^/]+|(?:slo/[0-9.]+|[0-9]+\.[0-9]+)/[0-9]+/[0-9]+)/[0-9]{8}", re.DOTALL
@@ -54,6 +56,11 @@ def possible_keys(segment: str) -> list[str]:
     while (parts := found[-1].rpartition("/"))[0] and _has_digit(parts[2]):
         found.append(parts[0])
     return found
+
+
+def keys_before(name: str) -> list[str]:
+    """Returns what precedes each slash of a name."""
+    return [name[:at] for at, character in enumerate(name) if at and character == "/"]
 
 
 def is_named_after(segment: str, key: str) -> bool:

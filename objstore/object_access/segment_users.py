@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing
-from itertools import islice
+from functools import partial
+from itertools import batched, islice
 from typing import NamedTuple
 from urllib.parse import unquote
 
+from objstore.authz.request_parser import visible_container
 from objstore.core.entries import key_of, null_name
 from objstore.core.entry_bounds import after_entries
 from objstore.core.errors import DomainError
@@ -16,20 +18,31 @@ from objstore.core.info import ContainerInfo
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import RESERVED, ClientPath, text_of
 from objstore.core.row_etag import split
-from objstore.core.segment_names import possible_keys, stated_key
+from objstore.core.segment_names import HAS_FOREIGN_SEGMENTS, SUFFIX, keys_before, possible_keys, stated_key
 from objstore.core.version_names import is_deleted, parse_version_name, versions_container
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_access.bound import BoundStore
+from objstore.runtime.concurrency.bounded_map import bounded_map
 
-ROWS_MAX, MANIFESTS_MAX = 100_000, 1000
-"""The limits of a search of the whole bucket. One for a segment that states its key has a tenth of them."""
-_CACHED_MAX = 128
+ROWS_MAX, MANIFESTS_MAX, EMPTY_MAX = 100_000, 1000, 10_000
+"""The limits of a search of the whole bucket."""
+_UNMARKED_SHARE = 10
+"""Releases before 0.7 did not mark a bucket for a copied manifest, so every search covers this share of the limits."""
+_CACHED_MAX, _CACHED_PREFIXES_MAX = 128, 2 * EMPTY_MAX
 _MANIFEST_BYTES_MAX = 64 << 20
 _NESTING_MAX = 10
+_BATCH_ROWS, _CONCURRENCY = 100, 8
 
 
 class SearchIncomplete(DomainError):
-    """The bucket is too large to search, and the segment's name does not state its key."""
+    """The bucket is too large to search, and the segment's name does not reveal every key that may need it."""
+
+
+class SegmentUse(NamedTuple):
+    """The names of those segments in question that an object or a version of a key needs."""
+
+    key: str
+    names: frozenset[str]
 
 
 class _Stored(NamedTuple):
@@ -46,40 +59,60 @@ class _Stored(NamedTuple):
 
     @property
     def may_be_dynamic(self) -> bool:
-        """A listing shows only that a dynamic manifest is empty."""
-        return not (self.row["bytes"] or is_deleted(self.row["content_type"]))
+        return "slo_etag" not in split(self.row["hash"])[1] and not is_deleted(self.row["content_type"])
+
+    @property
+    def looks_dynamic(self) -> bool:
+        """A listing shows only that a dynamic manifest is empty, as clients store it, and is no folder marker."""
+        return not (self.row["bytes"] or self.key.endswith("/")) and self.may_be_dynamic
 
 
 class SegmentUsers:
-    """The searches of one pipeline. They share the manifests that were read last, because segments come in series."""
+    """The searches of one pipeline. They share the manifests that were read last, because segments come in series.
+
+    The methods take the bucket and names in its BUCKET_segments, and raise StoreUnavailable.
+    """
 
     def __init__(self) -> None:
         self._manifests: dict[tuple[ClientPath, str], frozenset[str]] = {}
+        self._prefixes: dict[tuple[ClientPath, str], str] = {}
 
-    def keys(self, store: BoundStore, bucket: ClientPath, info: ContainerInfo, segment: ClientPath) -> Iterator[str]:
-        """Yields the keys, possibly several times. Raises StoreUnavailable or SearchIncomplete."""
-        name, listed = segment.obj or "", f"/{segment.container}/{segment.obj}"
-        for key in possible_keys(name):
-            for each in _stored(store, bucket, info, key):
-                if self._needs(store, each, listed):
-                    yield key
+    def uses(
+        self, store: BoundStore, bucket: ClientPath, info: ContainerInfo, names: Collection[str]
+    ) -> Iterator[SegmentUse]:
+        """Yields the uses by all objects and versions, possibly several times. Raises SearchIncomplete too."""
+        for key in dict.fromkeys(key for name in names for key in (*possible_keys(name), *keys_before(name))):
+            yield from self._uses_among(store, _stored(store, bucket, info, key), names)
         # A manifest can be copied to another key, or can list segments of any name.
-        share = 1 if stated_key(name) is None else 10
-        everything, manifests_left = _stored(store, bucket, info, ""), MANIFESTS_MAX // share
-        for each in islice(everything, ROWS_MAX // share):
-            if not (each.is_manifest or (share == 1 and each.may_be_dynamic)):
-                continue
-            if self._needs(store, each, listed):
-                yield each.key
-            if not (manifests_left := manifests_left - 1):
-                break
-        if share == 1 and next(everything, None) is not None:
-            raise SearchIncomplete
+        is_complete = bool(info.sysmeta.get(HAS_FOREIGN_SEGMENTS)) or not all(map(stated_key, names))
+        yield from self._uses_among(store, _references(_stored(store, bucket, info, ""), is_complete), names)
 
-    def _needs(self, store: BoundStore, stored: _Stored, segment: str) -> bool:
+    def needed_now(self, store: BoundStore, bucket: ClientPath, key: str, names: Collection[str]) -> frozenset[str]:
+        """Returns the names that the current object of a key needs."""
+        rows = (row for row in islice(store.rows(bucket, key, expected=1), 1) if row["name"] == key)
+        current = (_Stored(key, bucket._replace(obj=key), row) for row in rows)
+        return next((use.names for use in self._uses_among(store, current, names)), frozenset())
+
+    def would_join(self, store: BoundStore, bucket: ClientPath, info: ContainerInfo, name: str) -> bool:
+        """Returns whether a dynamic manifest whose prefix begins with its key would include a new segment."""
+        stored = (each for key in keys_before(name) for each in _stored(store, bucket, info, key))
+        return any(self._uses_among(store, (each for each in stored if each.may_be_dynamic), [name]))
+
+    def _uses_among(self, store: BoundStore, stored: Iterable[_Stored], names: Collection[str]) -> Iterator[SegmentUse]:
+        for batch in batched(stored, _BATCH_ROWS, strict=False):
+            unknown = [each for each in batch if each.may_be_dynamic and _version(each) not in self._prefixes]
+            bounded_map(_CONCURRENCY, partial(self._prefix, store), unknown)
+            for each in batch:
+                if needed := self._needed(store, each, names):
+                    yield SegmentUse(each.key, needed)
+
+    def _needed(self, store: BoundStore, stored: _Stored, names: Collection[str]) -> frozenset[str]:
+        root = f"/{visible_container(stored.name.container or '')}{SUFFIX}/"
         if stored.is_manifest:
-            return segment in self._segments(store, stored)
-        return stored.may_be_dynamic and _joins(store, stored, segment)
+            listed = self._segments(store, stored)
+            return frozenset(name for name in names if root + name in listed)
+        prefix = self._prefix(store, stored) if stored.may_be_dynamic else ""
+        return frozenset(name for name in names if (root + name).startswith(prefix)) if prefix else frozenset()
 
     def _segments(self, store: BoundStore, manifest: _Stored) -> frozenset[str]:
         identity = manifest.name, manifest.row["hash"]  # The row has the MD5 of the manifest.
@@ -88,6 +121,37 @@ class SegmentUsers:
             self._manifests.pop(next(iter(self._manifests)))
         self._manifests[identity] = found
         return found
+
+    def _prefix(self, store: BoundStore, stored: _Stored) -> str:
+        """Returns /container/prefix for a dynamic manifest, and otherwise ""."""
+        if (found := self._prefixes.get(_version(stored))) is None:
+            state = store.head(stored.name, if_expired=True)
+            value = state.headers.get("x-object-manifest")
+            found = "/" + text_of(unquote(value, "latin-1")).removeprefix("/") if value else ""
+            if len(self._prefixes) >= _CACHED_PREFIXES_MAX:
+                self._prefixes.pop(next(iter(self._prefixes)))
+            if state.is_there:
+                self._prefixes[_version(stored)] = found
+        return found
+
+
+def _version(stored: _Stored) -> tuple[ClientPath, str]:
+    """A POST, which can set X-Object-Manifest, also changes the time in the row."""
+    return stored.name, stored.row["last_modified"]
+
+
+def _references(everything: Iterator[_Stored], is_complete: bool) -> Iterator[_Stored]:
+    """Yields the possible manifests within the limits. Raises SearchIncomplete there if all of them are needed."""
+    share, manifest_count, empty_count = 1 if is_complete else _UNMARKED_SHARE, 0, 0
+    for row_count, each in enumerate(everything, 1):
+        is_manifest, is_empty = each.is_manifest, is_complete and each.looks_dynamic
+        manifest_count, empty_count = manifest_count + is_manifest, empty_count + is_empty
+        if row_count * share > ROWS_MAX or manifest_count * share > MANIFESTS_MAX or empty_count > EMPTY_MAX:
+            if is_complete:
+                raise SearchIncomplete
+            return
+        if is_manifest or is_empty:
+            yield each
 
 
 def _stored(store: BoundStore, bucket: ClientPath, info: ContainerInfo, key: str) -> Iterator[_Stored]:
@@ -116,9 +180,3 @@ def _listed(store: BoundStore, name: ClientPath, depth: int) -> Iterator[str]:
         if entry.get("sub_slo") and depth:
             container, _, obj = entry["name"].removeprefix("/").partition("/")
             yield from _listed(store, name._replace(container=container, obj=obj), depth - 1)
-
-
-def _joins(store: BoundStore, stored: _Stored, segment: str) -> bool:
-    """Returns whether this is a dynamic manifest of the segment."""
-    prefix = store.head(stored.name, if_expired=True).headers.get("x-object-manifest")
-    return bool(prefix) and segment.startswith("/" + text_of(unquote(prefix or "", "latin-1")).removeprefix("/"))

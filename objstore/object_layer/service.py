@@ -26,6 +26,7 @@ from objstore.core.events.rules import NOTIFICATIONS
 from objstore.core.events.watchers import WATCHED
 from objstore.core.imported_ids import HAS_IMPORTED_IDS, IMPORTED_ID
 from objstore.core.object_lock import LockRefused
+from objstore.core.reference_limits import Scope
 from objstore.core.snapshots import SnapshotRefused
 from objstore.core.undo import AT, CHANGES
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID
@@ -92,6 +93,11 @@ class ObjectService:
     def guard_segment(self, request: ObjectRequest) -> None:
         """Precedes every operation on an object of BUCKET_segments. Raises OperationRefused."""
         segment_guard.check(BoundStore.of(self.store, request), self._segment_users, request)
+
+    def guard_reference(self, request: ObjectRequest, scopes: Sequence[Scope]) -> SubResponse:
+        """Checks a client that stores a reference to these objects of a BUCKET_segments. Raises OperationRefused."""
+        segment_guard.check_reference(BoundStore.of(self.store, request), self._segment_users, request, scopes)
+        return request.respond(Response(HTTPStatus.NO_CONTENT))
 
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""

@@ -7,6 +7,9 @@ The listing and the segments are read with the client's own permissions, never w
 the manifest (CVE-2015-5223). They must also be within the manifest's limits (core/reference_limits.py). Its
 author must still be allowed to read the segments that are newer than it (reference_authors.py).
 
+A read of an earlier state fails if a segment has been written since, unless the bucket has kept the object unchanged
+(object_access/segment_guard.py). Leaving that segment out could truncate the object, because it may have replaced one.
+
 If the listing is longer than one page, the segments are streamed as they are listed. The length and the ETag are then
 unknown, and Range is ignored.
 """
@@ -15,12 +18,13 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import quote, unquote
 
+from objstore.authz.operation import SNAPSHOT_ALIAS
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import Settings, decimal, number, reads, setting
@@ -29,6 +33,7 @@ from objstore.core.http import ranges
 from objstore.core.http.conditional import range_applies
 from objstore.core.http.headers import header_in
 from objstore.core.http.ranges import ByteSpan
+from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED, ClientPath, text_of, wsgi_of
 from objstore.core.reference_limits import (
     BEYOND_LIMITS,
@@ -42,14 +47,17 @@ from objstore.core.reference_limits import (
     permits,
 )
 from objstore.core.row_etag import split
+from objstore.core.snapshots import catalog_of, parse_alias
+from objstore.core.undo import SHOWN_AT
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.environ import INFO, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.listing_rows import LISTING_BYTES_MAX, is_json_listing
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.objects import reference_authors
 from objstore.middleware.objects.reference_authors import ReferenceAuthors, joined_authors
+from objstore.middleware.objects.segment_placement import is_fixed_prefix
 from objstore.middleware.objects.segments.body import SegmentBody, SegmentRateLimiter
 from objstore.middleware.objects.segments.piece import Part, SegmentFailed, SegmentPiece
 from objstore.middleware.objects.segments.response import (
@@ -60,6 +68,7 @@ from objstore.middleware.objects.segments.response import (
     whole,
 )
 from objstore.middleware.objects.segments.source import SegmentSource, account_of, plain_get
+from objstore.object_access.segment_guard import protected_since_s
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.wire.container_update import ROW_ETAG
@@ -117,10 +126,20 @@ class _Withdrawn(SegmentFailed):
 
 
 class _Segments:
-    """A paged listing of the segments for one request."""
+    """A paged listing of the segments for one request.
+
+    until_s: The time after which no segment may have been written.
+    """
 
     def __init__(
-        self, app: WSGIApp, environ: Environ, version: str, scope: Scope, authors: ReferenceAuthors, page_rows: int
+        self,
+        app: WSGIApp,
+        environ: Environ,
+        version: str,
+        scope: Scope,
+        authors: ReferenceAuthors,
+        page_rows: int,
+        until_s: float | None,
     ) -> None:
         self._app = app
         self._environ = environ
@@ -128,6 +147,7 @@ class _Segments:
         self._scope = scope
         self._authors = authors
         self._page_rows = page_rows
+        self._until_s = until_s
         self._marker = ""
 
     def next_page(self) -> tuple[list[_Segment], bool]:
@@ -144,6 +164,8 @@ class _Segments:
         if rows:
             self._marker = rows[-1]["name"]
         self._check_authors(rows)
+        if self._until_s is not None and any(_written_s(row) > self._until_s for row in rows):
+            raise SegmentFailed(wsgi_of(f"{self._root}/{self._scope.name}"), "it has changed since that time")
         return bounded_map(_HEAD_CONCURRENCY, self._segment, rows) if _has_links(rows) else [
             self._segment(row) for row in rows
         ], len(rows) >= self._page_rows
@@ -159,8 +181,8 @@ class _Segments:
         turns = TimeSlice()
         for row in rows if self._authors else ():
             turns.give()
-            written_s = datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
-            if refused := self._authors.refusal(self._scope._replace(name=row["name"], is_prefix=False), written_s):
+            segment = self._scope._replace(name=row["name"], is_prefix=False)
+            if refused := self._authors.refusal(segment, _written_s(row)):
                 raise _Withdrawn(*refused)
 
     def _segment(self, row: dict[str, Any]) -> _Segment:
@@ -182,6 +204,25 @@ class _Segments:
         if result.status != HTTPStatus.OK:
             raise SegmentFailed(path, f"the response was {result.status_line}", result.status)
         return _Segment(path, headers.get("etag", "").strip('"'), int(headers.get("content-length", "0")))
+
+
+def _written_s(row: dict[str, Any]) -> float:
+    return datetime.fromisoformat(row["last_modified"]).replace(tzinfo=UTC).timestamp()
+
+
+def _state_time_s(environ: Environ, path: ClientPath, scope: Scope, headers: Mapping[str, str]) -> float | None:
+    """Returns the time of the earlier state that a request reads, or None if its segments need no check."""
+    bucket, alias = environ.get(SNAPSHOT_ALIAS, ("", ""))
+    if "content-location" in headers or not (SHOWN_AT in headers or bucket == path.container):
+        return None  # The target of a symlink is read as it is now.
+    info: ContainerInfo = environ[INFO].container(environ, path.account, path.container)
+    if SHOWN_AT in headers:
+        at_s = float(headers[SHOWN_AT])
+    elif (names := parse_alias(alias)) and (snapshot := catalog_of(info.sysmeta).named(names[1])):
+        at_s = snapshot.created_s + 1  # Its time is rounded down.
+    else:
+        return None
+    return None if is_fixed_prefix(path, scope) and protected_since_s(info) <= at_s else at_s
 
 
 def _has_links(rows: list[dict[str, Any]]) -> bool:
@@ -233,7 +274,8 @@ class Dlo:
         stored = joined_authors(headers.get(reference_authors.OF_LINKS), headers.get(DYNAMIC_AUTHORS))
         authors = ReferenceAuthors(environ, stored)
         environ = {**environ, LIMITS: limits, **authors.passed_on()}
-        segments = _Segments(self._app, environ, path.version, scope, authors, self._page_rows)
+        until_s = _state_time_s(environ, path, scope, headers)
+        segments = _Segments(self._app, environ, path.version, scope, authors, self._page_rows, until_s)
         try:
             first, has_more = segments.next_page()
         except _NoListing as error:

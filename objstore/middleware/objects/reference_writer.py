@@ -20,6 +20,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from urllib.parse import quote
 
 from objstore.authz.access_keys import UserDirectoryUnavailable
@@ -44,6 +45,8 @@ from objstore.core.reference_limits import (
     limit_of,
     permits,
 )
+from objstore.core.replicas import SITE_PEER
+from objstore.core.segment_names import bucket_of
 from objstore.core.uploads import is_upload_path
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -54,12 +57,14 @@ from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.objects.dlo import requested_prefix
 from objstore.middleware.objects.reference_authors import author_record
+from objstore.middleware.objects.segment_placement import mark_foreign, placement_refusal
 from objstore.middleware.objects.segments.source import account_of
 from objstore.middleware.objects.slo.headers import is_manifest
 from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
 from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX
 from objstore.middleware.objects.symlink import requested_target
-from objstore.object_access.request import is_enabled, null_version_deletion
+from objstore.object_access.request import as_call, is_enabled, null_version_deletion
+from objstore.object_layer.service import ObjectService
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.concurrency.time_slice import TimeSlice
 
@@ -71,6 +76,7 @@ _REFERENCES_MAX = 1000
 """The number of nested manifests, and of symlinks among dynamic segments, that the search reads."""
 _FOLDERS_MAX = 8
 _CONCURRENCY = 8
+_REFUSAL_BYTES_MAX = 65536
 _SEGMENT_CONTAINERS = ("_segments", "+segments")
 
 
@@ -126,13 +132,19 @@ class ReferenceWriter:
             self._check_restored(version)
         if link is not None:
             self._check_link(*link)
+            self._check_guarded([link[0]])
             self._store_author(AUTHORS, link[0])
         if prefix is not None:
             self._check_dynamic(prefix)
+            self._check_guarded([prefix])
+            self._check_placement([prefix])
             self._store_author(DYNAMIC_AUTHORS, prefix)
 
-    def check_segments(self, names: Sequence[str]) -> None:
-        """Checks a static manifest, after head() has succeeded for each /container/object. Raises ReferenceRefused."""
+    def check_segments(self, names: Sequence[str], manifests: Sequence[str]) -> None:
+        """Checks a static manifest, after head() has succeeded for each /container/object. Raises ReferenceRefused.
+
+        manifests: The names among them that are manifests themselves.
+        """
         segments, is_trusted = [Scope.of_segment(self._account, name) for name in names], self._is_owner[self._account]
         if not is_trusted:
             for segment in segments if self._is_synced else ():
@@ -142,6 +154,10 @@ class ReferenceWriter:
         if not is_trusted or self._is_synced:
             deletable = [each for each in (*segments, *self._reached) if not each.is_prefix]
             self._store(DELETES, limit_of(self._widened("DELETE", deletable)))
+        for name in manifests:
+            self._search_manifest(Scope.of_segment(self._account, name), 1)
+        self._check_guarded(segments)
+        self._check_placement([*segments, *self._reached])
 
     def head(self, scope: Scope, version: str = "") -> SubResponse:
         """Sends a HEAD as the writer, and notes the further objects that a read would need."""
@@ -185,6 +201,41 @@ class ReferenceWriter:
             bounded_map(_CONCURRENCY, self.head, self._links_among(segments))
         for scope in self._reached:
             self.require(scope)
+
+    # The rules of a bucket for its segments
+
+    def _check_guarded(self, targets: Sequence[Scope]) -> None:
+        """Applies the Denies of the objects and versions whose segments the reference would reach."""
+        groups: dict[tuple[str, str], list[Scope]] = {}
+        for scope in () if self._is_synced else dict.fromkeys([*targets, *self._reached]):
+            if bucket_of(scope.container) is not None:
+                groups.setdefault(scope[:2], []).append(scope)
+        for scopes in groups.values():
+            guard = as_call(partial(ObjectService.guard_reference, scopes=scopes))
+            response = call(self._app, self._child("GET", scopes[0]) | guard)
+            if not response.is_success:
+                raise ReferenceRefused(Response(response.status, response.headers, response.read(_REFUSAL_BYTES_MAX)))
+            response.discard()
+
+    def _check_placement(self, segments: Sequence[Scope]) -> None:
+        infos: InfoService = self._environ[keys.INFO]
+        info = infos.container(self._environ, self._account, self._path.container or "")
+        refused = placement_refusal(self._path, info, segments)
+        if refused is not None and (self._is_synced or self._environ.get(SITE_PEER) or self._repeats_manifest()):
+            refused = None
+        if (refused := refused or mark_foreign(self._app, self._environ, self._path, info, segments)) is not None:
+            raise ReferenceRefused(refused)
+
+    def _repeats_manifest(self) -> bool:
+        """Returns whether this is a POST with the stored X-Object-Manifest, which Swift's clients send to keep it."""
+        if self._environ["REQUEST_METHOD"] != "POST":
+            return False
+        head = self._child(
+            "HEAD", Scope(self._account, self._path.container or "", self._path.obj or ""), authorized=True
+        )
+        response = call(self._app, head | {"QUERY_STRING": "multipart-manifest=get&symlink=get"})
+        response.discard()
+        return response.headers.get("x-object-manifest") == self._environ.get("HTTP_X_OBJECT_MANIFEST")
 
     # The search for further objects
 

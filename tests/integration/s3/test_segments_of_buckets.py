@@ -7,11 +7,13 @@ import time
 
 import pytest
 
+from objstore.object_access import segment_users
+from objstore.object_access.bound import BoundStore
 from tests.integration.s3.test_minio_extensions import arn, user
 from tests.integration.s3.test_snapshots import Bucket
 from tests.support.both_apis import Site
 from tests.support.iam import OWNER, allow, deny, policy
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import StorageNodes, eventually
 
 LONG = pytest.mark.long
 OURS, SWIFTS, NUMBERED, ANY = "{}/objstore/1-4-2/0000000{}", "{}/slo/1.5/4/2/0000000{}", "{}/000{}", "blob-{1}{2}"
@@ -23,7 +25,9 @@ NAMES = [OURS, *(pytest.param(each, marks=LONG) for each in (SWIFTS, NUMBERED, A
 )
 def site(request, tmp_path_factory):
     with StorageNodes(tmp_path_factory.mktemp("nodes"), **request.param) as nodes:
-        yield Site(nodes.proxy())
+        site = Site(nodes.proxy())
+        site.has_native_format = nodes.has_native_format
+        yield site
 
 
 class Films(Bucket):
@@ -105,6 +109,40 @@ def test_a_deny_of_deleting_versions_keeps_their_segments(films):
     assert films("GET", "/a").body == b"abcd"
 
 
+def writer(films, *statements):
+    films.site.iam_keys[films.name] = user(films, allow("s3:*"), *statements)
+    return films.name
+
+
+@pytest.mark.parametrize("names", [OURS, pytest.param(ANY, marks=LONG)])
+def test_a_deny_of_reading_versions_keeps_their_segments_out_of_new_references(films, names):
+    films.set_versioning("Enabled")
+    old, current = films.store("a", names), films.store("bb", names)
+    films.put("a", b"later")
+    who, dynamic = writer(films, deny("s3:GetObjectVersion", arn(films, "*"))), old[0][1:-2]
+    assert films.ask("PUT", f"/{films.name}/link", x_symlink_target=old[0][1:]).status == 201
+    for key in ("a", "other"):
+        assert films.join(key, old, who).status == 403
+        assert films.ask("PUT", f"/{films.name}/{key}", who=who, x_object_manifest=dynamic).status == 403
+    assert films.join("other", [f"/{films.name}/link"], who).status in (400, 403)
+    assert films.ask("PUT", own := f"{films.segments}/{names.format('own', 0, 3)}", b"ef", who=who).status == 201
+    assert films.join("own", [own], who).status == 201
+    assert films.ask("GET", f"/{films.name}/own", who=who).body == b"ef"
+    assert not films.site.has_native_format or films.join("own", current, who).status == 201
+
+
+def test_a_segment_without_a_known_key_is_denied_to_all_but_its_uploader(films):
+    paths, who = films.store("secret", ANY), writer(films, deny("s3:GetObject", arn(films, "secret")))
+    for is_deleted in (False, True):
+        assert not is_deleted or films("DELETE", "/secret").status == 204
+        assert films.ask("GET", paths[0], who=who).status == 403 and films.join("open", paths, who).status == 400
+        for reference in ({"x_object_manifest": paths[0][1:-2]}, {"x_symlink_target": paths[0][1:]}):
+            assert films.ask("PUT", f"/{films.name}/open", who=who, **reference).status == 403
+    assert films.ask("PUT", own := f"{films.segments}/own", b"ef", who=who).status == 201
+    assert films.join("open", [own], who).status == 201 and films.ask("GET", own, who=who).body == b"ef"
+    assert films.ask("GET", paths[0]).body == b"ab" and films.ask("DELETE", paths[0], who=who).status == 204
+
+
 # The quota
 
 
@@ -174,10 +212,10 @@ def test_segments_are_kept_for_a_copied_or_a_dynamic_manifest_and_go_with_the_la
 
 
 def test_a_dynamic_manifest_protects_segments_of_any_name(films):
-    with_trash(films)
     used, unused = f"{films.segments}/abc/x", f"{films.segments}/abd/x"
     assert [films.ask("PUT", path, b"ab").status for path in (used, unused)] == [201, 201]
     assert films.swift("PUT", "video", x_object_manifest=f"{films.segments[1:]}/abc/").status == 201
+    with_trash(films)
     assert [films.ask("DELETE", path).status for path in (used, unused)] == [403, 204]
     films.rule(deny("s3:GetObject", arn(films, "video")))
     assert films.ask("GET", used).status == 403
@@ -193,6 +231,93 @@ def test_a_trash_that_is_off_keeps_the_segments_of_its_contents(films):
     assert films.ask("DELETE", first).status == 403
     assert films("DELETE", f"/a?versionId={version}").status == 204
     assert films.ask("DELETE", first).status == 204
+
+
+def store_dynamic(films, key, prefix):
+    assert films.ask("PUT", f"{prefix}1", b"ab").status == 201
+    return films.swift("PUT", key, x_object_manifest=prefix[1:])
+
+
+@pytest.mark.parametrize("protect", [with_snapshot, pytest.param(with_trash, marks=LONG)])
+@pytest.mark.parametrize("added", ["00000002", pytest.param("zzz", marks=LONG)])
+def test_no_segment_joins_a_kept_dynamic_object(films, protect, added):
+    prefix = f"{films.segments}/dir/d/1.5/2/2/"
+    assert store_dynamic(films, "dir/d", prefix).status == 201
+    protect(films)
+    at = f"at={time.time():.5f}"
+    assert films("DELETE", "/dir/d").status == 204
+    reply = films.ask("PUT", prefix + added, b"cd")
+    assert reply.status == 403 and b"would change" in reply.body
+    assert films("GET", "/dir/d?versionId=null").body == b"ab"
+    assert films.ask("PUT", f"{prefix}1", b"ab").status == 201 and films.swift("GET", "dir/d", at).body == b"ab"
+    assert store_dynamic(films, "dir/d", f"{films.segments}/dir/d/2.5/2/2/").status == 201
+
+
+def test_an_unprotected_dynamic_object_that_has_grown_is_not_read_as_an_earlier_state(films):
+    films.set_versioning("Enabled")
+    assert store_dynamic(films, "d", prefix := f"{films.segments}/elsewhere/").status == 201
+    at = f"at={time.time():.5f}"
+    films.snapshot()
+    assert films.swift("GET", "d", at).body == films("GET", "/d", at="s").body == b"ab"
+    assert films.ask("PUT", f"{prefix}2", b"cd").status == 201
+    assert (films.swift("GET", "d").body, films.swift("GET", "d", at).status) == (b"abcd", 409)
+    next_second = int(time.time()) + 1
+    eventually(lambda: time.time() > next_second, "the snapshot's second has ended")
+    assert films.ask("PUT", f"{prefix}3", b"ef").status == 201
+    assert films("GET", "/d", at="s").status >= 400
+
+
+def test_a_protected_bucket_refuses_segments_that_it_could_not_keep(films, site):
+    outside = Films(site).store("a")
+    assert films.ask("PUT", link := f"{films.segments}/a/0", x_symlink_target=outside[0][1:]).status == 201
+    body = json.dumps([{"path": outside[0]}]).encode()
+    assert films.ask("PUT", nested := f"{films.segments}/a/1", body, "multipart-manifest=put").status == 201
+    assert films.join("a", outside).status == store_dynamic(films, "old", f"/{films.name}/parts/").status == 201
+    with_trash(films)
+    refused = [
+        *(films.join("a", paths) for paths in (outside, [link], [nested])),
+        store_dynamic(films, "d", f"/{films.name}/d/"),
+        store_dynamic(films, "d", f"{films.segments}/other/"),
+    ]
+    assert [each.status for each in refused] == [409] * 5 and f"{films.name}_segments".encode() in refused[0].body
+    assert films.swift("POST", "old", x_object_manifest=f"{films.name}/parts/").status == 202
+    assert films.ask("PUT", f"{films.segments}/new/0", b"x", x_delete_after="1000").status == 403
+    films.set(x_versions_trash_days="0")
+    assert films.join("a", outside).status == 201
+
+
+@LONG
+def test_a_protected_bucket_whose_name_is_too_long_for_segments_refuses_them(films):
+    if not films.site.has_native_format:
+        pytest.skip("such a name is too long for a container of versions")
+    films.name, films.segments = films.name.ljust(250, "x"), f"/{films.name.ljust(247, 'x')}_segments"
+    assert films.ask("PUT", f"/{films.name}").status == films.ask("PUT", films.segments).status == 201
+    paths = films.store("a")
+    with_trash(films)
+    assert films.join("a", paths).status == 409
+
+
+def test_a_copied_manifest_keeps_its_segments_in_a_bucket_that_is_too_large_to_search(films, monkeypatch):
+    monkeypatch.setattr(segment_users, "ROWS_MAX", 10)
+    paths, unused = films.store("a"), films.store("b")
+    with_trash(films)
+    for key in "cdefghijklm":
+        films.put(key, b"x")
+    assert films("DELETE", "/b?versionId=null").status == films.ask("DELETE", unused[0]).status == 204
+    assert films.join("renamed", paths).status == 201 and films("DELETE", "/a?versionId=null").status == 204
+    assert films.ask("DELETE", paths[0]).status == 403 and films("GET", "/renamed").body == b"abcd"
+
+
+def test_empty_objects_are_no_manifests_to_the_search_and_are_read_once(films, monkeypatch):
+    monkeypatch.setattr(segment_users, "MANIFESTS_MAX", 2)
+    for key in ("a/", "b/", "c/", "a/.keep", "b/.keep", "c/.keep"):
+        films.put(key, b"")
+    with_trash(films)
+    read, head = [], BoundStore.head
+    monkeypatch.setattr(BoundStore, "head", lambda self, name, **more: read.append(name) or head(self, name, **more))
+    for name in ("x", "y"):
+        assert [films.ask(method, f"{films.segments}/{name}").status for method in ("PUT", "DELETE")] == [201, 204]
+    assert sum(name.container != films.segments[1:] for name in read) == 3
 
 
 # Recursive deletions

@@ -163,7 +163,7 @@ class SloPut:
         if failures:
             status = HTTPStatus.SERVICE_UNAVAILABLE if is_ours else HTTPStatus.BAD_REQUEST
             return _Outcome(status, [], b"", list(dict.fromkeys(failures)))
-        writer.check_segments(names)
+        writer.check_segments(names, [name for name in names if found[name].is_manifest])
         return self._put(environ, SloManifest(segments))
 
     def _head(self, environ: Environ, path: ClientPath, name: str, writer: ReferenceWriter) -> _SegmentInfo:
