@@ -136,13 +136,15 @@ def test_public_no_reports_the_access_that_remains(commands, s3, bucket):
     assert all(part in error for part in ("IgnorePublicAcls=true", "Office", "temporary URLs"))
 
 
-def test_segments_of_large_files_follow_the_public_level(commands, s3, bucket, tmp_path):
+def test_a_public_bucket_serves_large_files_but_not_their_segments(commands, s3, bucket, tmp_path):
     (tmp_path / "big").write_bytes(b"x" * 1_200_000)
     commands.ok("bucket", "set", bucket, "--public")
     commands.with_token().ok("cp", tmp_path / "big", f"objstore:{bucket}", "--segment-size", "1M")
-    assert s3("GET", f"/{bucket}/big", user=None) == (200, b"x" * 1_200_000)
-    commands.ok("bucket", "set", bucket, "--public", "no")
-    assert commands.ok("share", "list", f"{bucket}_segments") == "not shared\n"
+    commands.ok("share", "add", f"{bucket}_segments", "--public", "--yes")  # As earlier releases did.
+    for words in (["bucket", "set", bucket, "--public"], ["share", "add", bucket, "--public", "--yes"]):
+        commands.ok(*words)
+        assert s3("GET", f"/{bucket}/big", user=None) == (200, b"x" * 1_200_000)
+        assert commands.ok("share", "list", f"{bucket}_segments") == "not shared\n"
     commands.ok("rm", f"{bucket}/big")
 
 

@@ -1,6 +1,7 @@
 """objstore share add|list|revoke: manages other users' read and write access to a container through its ACLs.
 
 Large objects keep their segments in a separate container, whose ACLs are changed together with the named container's.
+It is never made public, because it also holds the segments of deleted objects.
 Source: Swift API guide, "Access Control Lists".
 """
 
@@ -118,7 +119,8 @@ def _change(account: Account, arguments: argparse.Namespace, terminal: Terminal)
     naming = _apply(account, container, lambda rights: change(rights, arguments), always_posts=is_add)
     segments = segments_container(container)
     if account.head(f"/{segments}") is not None:
-        _apply(account, segments, lambda rights: change(rights, arguments))
+        of_segments = argparse.Namespace(**vars(arguments) | {"public": arguments.public and not is_add})
+        _apply(account, segments, lambda rights: change(rights, of_segments))
     if is_add:
         for name in arguments.to:
             command = f"objstore ls --account {short_account(account.name)} {arguments.place}"

@@ -49,10 +49,10 @@ def set_level(requests: AccessRequests, bucket: str, level: str) -> None:
     if statements != policy["Statement"]:
         body = json.dumps({**policy, "Statement": statements}).encode() if statements else b""
         requests.change("PUT" if statements else "DELETE", "policy", body)
-    _set_referrers(requests, bucket, ())
+    _remove_referrers(requests, bucket)
     _remove_group_grants(requests)
-    # `objstore cp` keeps the data of large files in a container that the bucket's policy does not cover.
-    _set_referrers(requests, segments_container(bucket), () if level == "no" else (f"{REFERRER}*",))
+    # Earlier releases opened this container too, with the segments of deleted objects. A manifest needs no such access.
+    _remove_referrers(requests, segments_container(bucket))
 
 
 def editable_policy(text: bytes | None) -> dict[str, Any]:
@@ -75,13 +75,13 @@ def _statements(bucket: str, level: str) -> list[dict[str, Any]]:
     return {"no": [], "read": [read], "list": [read, listing]}[level]
 
 
-def _set_referrers(requests: AccessRequests, container: str, referrers: tuple[str, ...]) -> None:
-    """Replaces the entries of a container's read list that apply to anonymous clients, if the container exists."""
+def _remove_referrers(requests: AccessRequests, container: str) -> None:
+    """Removes the entries of a container's read list that apply to anonymous clients, if the container exists."""
     readers = requests.readers(container)
     if readers is None:
         return
     entries = [entry for entry in readers.split(",") if entry]
-    wanted = [*(entry for entry in entries if not entry.startswith(REFERRER) and entry != LISTINGS), *referrers]
+    wanted = [entry for entry in entries if not entry.startswith(REFERRER) and entry != LISTINGS]
     if wanted != entries:
         requests.set_readers(container, ",".join(wanted))
 
