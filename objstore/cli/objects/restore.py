@@ -16,8 +16,6 @@ from objstore.client.account import Account
 from objstore.client.s3 import S3Client
 from objstore.client.transfer.server_copy import ServerCopier
 from objstore.client.transfer.workers import Workers
-from objstore.core.lifecycle.rules import DAY_S
-from objstore.core.lifecycle.trash import TRASH_DAYS
 from objstore.core.snapshots import is_snapshot_name
 from objstore.core.undo import ALL
 
@@ -52,40 +50,37 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _restore(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     where = arguments.place
-    state, is_complete = _wanted_state(account, arguments, terminal)
+    state = _wanted_state(account, arguments, terminal)
     changes, objects = (restore.planned_steps(account, where, each, **state) for each in ("", ALL))
     steps = restore.with_missing(account, where.container, changes, objects)
-    # In an incomplete state, an object whose version has left the trash cannot be distinguished from a new one.
-    may_delete = is_complete and not arguments.keep_new
-    wanted = (step for step in steps if may_delete or step.action != restore.DELETE)
+    wanted = (step for step in steps if not arguments.keep_new or step.action != restore.DELETE)
     return run_plan(account, arguments, terminal, wanted, Workers(CONCURRENCY, account.session.stop))
 
 
 def _restore_into(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
     account, where, into = s3.account, arguments.place, arguments.into
-    state, _ = _wanted_state(account, arguments, terminal)
+    state = _wanted_state(account, arguments, terminal)
     objects = restore.planned_steps(account, where, ALL, **state)
     workers = Workers(CONCURRENCY, account.session.stop)
     copy = partial(restore.execute_copy, s3, ServerCopier(account, workers), where.container, into)
     return run_plan(account, arguments, terminal, restore.steps_into(account, objects, where, into), workers, copy)
 
 
-def _wanted_state(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> tuple[dict[str, str], bool]:
-    """Returns the snapshot or the time that --to names, and whether its versions are kept. Shows how it was read."""
+def _wanted_state(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> dict[str, str]:
+    """Returns the snapshot or the time that --to names. Shows how it was read."""
     where, text = arguments.place, arguments.to
-    trash_days = int(bucket_headers(account, where.container).get(TRASH_DAYS, "0"))
+    bucket_headers(account, where.container)
     if is_snapshot_name(text) and restore.has_snapshot(account, where, text):
         terminal.stderr.write(f"as of the snapshot {text}\n")
-        return {"snapshot": text}, True
+        return {"snapshot": text}
     try:
         at = past_time(text)
     except argparse.ArgumentTypeError as error:
         hint = "; the bucket has no such snapshot either" if is_snapshot_name(text) else ""
         raise CommandError(f"--to {error}{hint}", code=USAGE) from None
     terminal.stderr.write(f"as of {described(at, time.time())}, which is --to {at.normal}\n")
-    is_complete = not trash_days or at.seconds >= time.time() - trash_days * DAY_S
-    if not is_complete:
+    if not restore.is_complete(account, where, at.normal):
         terminal.report_problem(
-            f"the trash keeps versions for {trash_days} days, so that state may be incomplete, and nothing is deleted"
+            "versions of that time may have expired, so that state may be incomplete, and nothing is deleted"
         )
-    return {"at": at.normal}, is_complete
+    return {"at": at.normal}

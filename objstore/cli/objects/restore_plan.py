@@ -25,7 +25,7 @@ CONCURRENCY = 8
 _STEPS_SHOWN = 20
 _PROBLEMS_SHOWN = 100
 _NEW = (
-    "Permanently deleted versions cannot be restored. An object that has lost its version of that time counts as new; "
+    "An object also counts as new if a user has permanently deleted its version of that time; "
     "--keep-new keeps all new objects."
 )
 

@@ -86,7 +86,7 @@ function restoreState(account, container, folder, at, restored) {
     openRestore(account, container, folder, {
         title: "Restore this state?",
         subject: element("p", {}, nameOf(`${container}/${folder}`, "whole"), ` as of ${shown(at)}`),
-        note: "The current objects are kept as versions. Permanently deleted versions cannot be restored, and an object that has lost its version of that time counts as new.",
+        note: "The current objects are kept as versions. An object also counts as new if a user has permanently deleted its version of that time. Nothing is deleted if versions of that time may have expired.",
         command: command(at),
         plan: plannedSteps(account, container, { at, changes: "", prefix: folder }),
         undo: (began) => [element("p", {}, `To undo it, restore the state as of ${shown(began)}.`), commandText(command(began))],

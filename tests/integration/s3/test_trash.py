@@ -1,7 +1,11 @@
 """The trash keeps deleted and overwritten objects for its period, whatever lifecycle rules the bucket has."""
 
+import json
+import time
+
 import pytest
 
+from objstore.core.undo import INCOMPLETE
 from tests.support.copier import CopierWorld
 from tests.support.lifecycle import LifecycleWorld, noncurrent, prefix, rule, tag
 from tests.support.object_lock import versioning
@@ -42,6 +46,25 @@ def test_deleted_and_overwritten_objects_stay_for_the_period_and_then_free_their
     assert [count_after(world, bucket, days) for days in (6.99, 8)] == [4, 1]
     assert world.s3.swift.head(f"/v1/AUTH_a/{bucket}").headers["x-container-bytes-used"] == "1"
     assert world.s3("GET", bucket, query={"lifecycle": ""}).code == "NoSuchLifecycleConfiguration"
+
+
+@pytest.mark.parametrize("cause", ["rule", pytest.param("trash", marks=pytest.mark.long)])
+def test_a_restore_to_before_a_removed_version_deletes_nothing(world, cause):
+    def plan(at):
+        reply = world.s3.swift.get(f"/v1/AUTH_a/{bucket}", query=f"format=json&changes&at={at:.5f}")
+        return [(row["action"], row["name"]) for row in json.loads(reply.body)], INCOMPLETE in reply.headers
+
+    bucket = world.bucket(*([rule(noncurrent(1))] if cause == "rule" else []), versioning="Enabled")
+    assert cause == "rule" or set_trash(world, bucket, 1) == 204
+    world.put(bucket, "k", b"old")
+    before = time.time()
+    world.put(bucket, "k", b"later")
+    after = time.time()
+    world.put(bucket, "new")
+    assert plan(before) == ([("revert", "k"), ("delete", "new")], False)
+    assert count_after(world, bucket, 3) == 2
+    world.set_rules(bucket, rule(noncurrent(100)))
+    assert (plan(before), plan(after)) == (([], True), ([("delete", "new")], False))
 
 
 @pytest.mark.long

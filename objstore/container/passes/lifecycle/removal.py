@@ -45,10 +45,11 @@ from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, Rep
 from objstore.core.bucket_replication.status import FAILED, PENDING
 from objstore.core.encryption import uses_kms
 from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction
-from objstore.core.lifecycle.rules import LifecycleRule
+from objstore.core.lifecycle.rules import DAY_S, LifecycleRule
 from objstore.core.object_tags import stored_tags
 from objstore.core.replicas import FROM_PAIR, REPLICA
 from objstore.core.timestamp import Timestamp
+from objstore.core.undo import EXPIRED_UNTIL, expired_until
 from objstore.core.version_names import (
     BACKDATE_MAX_S,
     EXPIRED_PARAMETER,
@@ -140,6 +141,8 @@ class LifecycleRemover:
                 self._check_keys(verification)
             order = Expiring(timestamp_in(verification.entry, CHANGED), self.backdate_s, self.clock, is_marked)
             version_id = ""
+        if due.action is LifecycleAction.REMOVE_VERSION and due.version is not None and not due.version.is_marker:
+            self._note_expiry(verification)
         facts = {
             keys.OBJECT_CALL: partial(ObjectService.expire, order=order),
             keys.CONDITION: verification.refusal,
@@ -155,6 +158,23 @@ class LifecycleRemover:
         if response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED):
             return CHANGED_SINCE
         return _failed(bucket, due.key, f"the DELETE got status {response.status}")
+
+    def _note_expiry(self, verification: CandidateCheck) -> None:
+        """Raises the bucket's EXPIRED_UNTIL to the time at which a version became noncurrent. Raises RulesNotApplied.
+
+        It is raised as far as the rule reaches, so that the other removals of a pass need no further change.
+        """
+        bucket, due, now = verification.bucket, verification.due, self.clock.now()
+        lost = Timestamp(due.successor.written if due.successor else due.current.changed if due.current else now.ticks)
+        sysmeta = verification.environ[keys.INFO].container(verification.environ, bucket.account, bucket.name).sysmeta
+        if lost > expired_until(sysmeta):
+            reach_s = now.seconds - min(rule.noncurrent_days or 0 for rule in due.rules) * DAY_S
+            until = Timestamp.from_seconds(reach_s) if reach_s > lost.seconds else lost
+            headers = {f"x-container-sysmeta-{EXPIRED_UNTIL}": until.normal}
+            response = self.listings.request("POST", bucket.path, headers=headers)
+            response.discard()
+            if not response.is_success:
+                raise RulesNotApplied(f"the expiry could not be recorded in the bucket (status {response.status})")
 
     def _check_keys(self, verification: CandidateCheck) -> None:
         """Raises RulesNotApplied if an encrypted object has to be copied to a version and cannot be decrypted."""
