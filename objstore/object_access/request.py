@@ -151,7 +151,7 @@ class ObjectRequest(NamedTuple):
 
     def claim_quota(self, size_bytes: int) -> None:
         """Makes a PUT without a body count with this size for concurrent ones. The quota filter handles its errors."""
-        if (claim := self.environ.get(keys.CLAIMS_QUOTA)) is not None:
+        for claim in self.environ.get(keys.QUOTA_CLAIMS, ()):
             claim(size_bytes)
 
     def before_commit(self, check: Check) -> None:

@@ -7,14 +7,15 @@
 Only reseller administrators can set or remove quotas, and quotas apply neither to them nor to the paired site. Any user
 who may read the account can see its quotas.
 
-Usage comes from the account servers, may lag behind, and includes versions. Overwriting an object frees its size,
-unless the old object is kept as a version.
+Usage comes from the account servers, and includes versions. The uploads that it still lacks count by their claims
+(upload_claim.py). Overwriting an object frees its size, unless the old object is kept as a version.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from objstore.authz.check import is_system_request
@@ -24,7 +25,7 @@ from objstore.config.settings import Settings, reads
 from objstore.core.errors import Damaged
 from objstore.core.http.headers import environ_key, header_name, title
 from objstore.core.info import AccountInfo, ContainerInfo
-from objstore.core.names import ClientPath
+from objstore.core.names import RESERVED, ClientPath
 from objstore.core.policy import Policies
 from objstore.core.quota import QuotaAllowance, QuotaUsage, is_settable, limit_of
 from objstore.core.replicas import SITE_PEER
@@ -34,10 +35,14 @@ from objstore.http.wsgi.environ import INFO, RESELLER, Environ, StartResponse, W
 from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
-from objstore.middleware.limits.container_quotas import over_quota, upload_refusal
+from objstore.middleware.limits.container_quotas import limited_upload, over_quota
+from objstore.middleware.limits.upload_claim import UploadLimits
 
 _UNITS = ("bytes", "count")
 _NAMES = ("account's quota", "account's quota for this storage policy")
+_CLAIMS_NAME = f"{RESERVED}quota"
+_REPORT_S = 5
+"""The account's counts follow a write within this time, unless its container server has many containers to report."""
 
 
 @dataclass(frozen=True)
@@ -65,9 +70,14 @@ class AccountQuotas:
             refused = self._convert_headers(environ)
             body = (refused or self._app)(environ, start_response if refused else self._showing(start_response))
             return body
-        refused = self._quota_refusal(environ, path) if environ["REQUEST_METHOD"] in ("PUT", "POST") else None
-        body = (refused or self._app)(environ, start_response)
-        return body
+        method, app = environ["REQUEST_METHOD"], self._app
+        if method in ("PUT", "POST") and self._is_limited(environ, path):
+            if method == "PUT" and path.obj is not None:
+                limits = UploadLimits(_CLAIMS_NAME, lambda: [self._fetch_remaining(environ, path)], lambda: _REPORT_S)
+                app = partial(limited_upload, app, limits)
+            else:
+                app = self._refusal_when_full(environ, path) or app
+        return app(environ, start_response)
 
     # Setting and showing quotas
 
@@ -103,34 +113,33 @@ class AccountQuotas:
 
     # Enforcing quotas
 
-    def _quota_refusal(self, environ: Environ, path: ClientPath) -> Response | None:
+    def _is_limited(self, environ: Environ, path: ClientPath) -> bool:
         if environ.get(RESELLER) or environ.get(SITE_PEER):
-            return None
+            return False
         if path.obj is None and environ["REQUEST_METHOD"] == "POST" and is_system_request(environ):
-            return None  # A bucket's S3 settings, such as its lifecycle rules or its public access block.
-        infos = environ[INFO]
-        account: AccountInfo = infos.account(environ, path.account)
-        if not (account.is_damaged or (account.exists and _has_quota(account))):
+            return False  # A bucket's S3 settings, such as its lifecycle rules or its public access block.
+        account: AccountInfo = environ[INFO].account(environ, path.account)
+        return account.is_damaged or (account.exists and _has_quota(account))
+
+    def _refusal_when_full(self, environ: Environ, path: ClientPath) -> Response | None:
+        """Checks a write that stores no object."""
+        try:
+            quota = self._fetch_remaining(environ, path)
+        except Damaged as error:
+            return damaged(error)
+        if quota.takes(QuotaUsage()):
             return None
-        account = infos.account(environ, path.account, fresh=True)
+        acl = None if path.obj is None else environ[INFO].container(environ, path.account, path.container).write_acl
+        return over_quota(Request(environ), acl, quota.exceeded_by(QuotaUsage()))
+
+    def _fetch_remaining(self, environ: Environ, path: ClientPath) -> QuotaAllowance:
+        """Raises Damaged."""
+        infos = environ[INFO]
+        account: AccountInfo = infos.account(environ, path.account, fresh=True)
         if account.is_damaged or account.lacks_rows:
-            return damaged(Damaged("The account"))
-        if path.obj is None:
-            quota = self._remaining(account, None)
-            return (
-                None
-                if quota.takes(QuotaUsage())
-                else over_quota(Request(environ), None, quota.exceeded_by(QuotaUsage()))
-            )
-        container: ContainerInfo = infos.container(environ, path.account, path.container)
-        quota = self._remaining(account, container)
-        if environ["REQUEST_METHOD"] == "PUT":
-            return upload_refusal(self._app, environ, container, quota)
-        return (
-            None
-            if quota.takes(QuotaUsage())
-            else over_quota(Request(environ), container.write_acl, quota.exceeded_by(QuotaUsage()))
-        )
+            raise Damaged("The account")
+        container = None if path.obj is None else infos.container(environ, path.account, path.container)
+        return self._remaining(account, container)
 
     def _remaining(self, account: AccountInfo, container: ContainerInfo | None) -> QuotaAllowance:
         """Returns the remaining quota of the account, including its quota for the container's storage policy."""

@@ -12,30 +12,43 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import partial
 
 from objstore.authz.check import denial
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads
 from objstore.core.errors import Damaged
 from objstore.core.info import ContainerInfo
-from objstore.core.names import ClientPath
 from objstore.core.quota import EXCEEDED, QuotaAllowance, QuotaExceeded, QuotaUnavailable, QuotaUsage, is_settable
 from objstore.core.replicas import SITE_PEER
+from objstore.core.segment_names import bucket_of
+from objstore.core.uploads import BUCKET_FLAG, hidden_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
-from objstore.http.wsgi.environ import CLAIMS_QUOTA, INFO, QUOTAS, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.environ import (
+    INFO,
+    QUOTA_CLAIMS,
+    QUOTAS,
+    Environ,
+    InfoService,
+    StartResponse,
+    WSGIApp,
+    client_path_of,
+)
 from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error, retry_needed
-from objstore.http.wsgi.subrequest import SubResponse, call
+from objstore.http.wsgi.subrequest import call
 from objstore.middleware.limits.quota_body import QuotaBody, limit_body_to_quota
-from objstore.middleware.limits.upload_claim import UploadClaim
+from objstore.middleware.limits.upload_claim import UploadClaim, UploadLimits
 from objstore.object_access.quota_usage import freed_by_upload, has_quota, quotas_of_upload
 
 _SET = {"HTTP_X_CONTAINER_META_QUOTA_BYTES": "bytes", "HTTP_X_CONTAINER_META_QUOTA_COUNT": "count"}
 _SHORT_BYTES = 65536
 """A body up to this size is checked only once, before it arrives."""
 _ANY_BYTES = 1 << 62
+_SHARD_REPORT_S = 3
+"""The counts of a sharded container follow a write within this time."""
 
 
 @dataclass(frozen=True)
@@ -54,43 +67,60 @@ class ContainerQuotas:
                 app = _setting_refusal(environ) or app
             elif method == "PUT" and not environ.get(SITE_PEER):
                 if has_quota(environ, path.account or "", path.container):
-                    response = self._upload(environ, path)
-                    start_response(response.status_line, response.header_list)
-                    return response.body
+                    app = partial(limited_upload, app, _limits_of(environ, path.account or "", path.container))
         return app(environ, start_response)
 
-    def _upload(self, environ: Environ, path: ClientPath) -> SubResponse:
-        claim, is_stored = UploadClaim(self._app, environ, path), False
-        info = environ[INFO].container(environ, path.account, path.container)
-        try:
-            response = call(self._refusal(environ, path, info, claim) or self._app, environ)
-            is_stored = response.is_success
-            return response
-        except QuotaExceeded as error:
-            refused = over_quota(Request(environ), info.write_acl, error)
-        except QuotaUnavailable as error:
-            refused = retry_needed(str(error))
-        except Damaged as error:
-            refused = damaged(error)
-        finally:
-            claim.release(is_stored)
-        return call(refused, environ)
 
-    def _refusal(self, environ: Environ, path: ClientPath, info: ContainerInfo, claim: UploadClaim) -> Response | None:
-        """Checks an upload before its body, and arranges its claim. Raises what UploadClaim.take() does."""
-        size = Request(environ).content_length
-        is_short = size is not None and size <= _SHORT_BYTES
-        if is_short:
-            quotas = claim.take(size or 0)
-        else:
-            quotas = quotas_of_upload(environ, path.account or "", path.container or "")
-        for quota in quotas:
-            if (refused := upload_refusal(self._app, environ, info, quota)) is not None:
-                return refused
-        if not is_short:
-            environ["wsgi.input"] = QuotaBody(environ["wsgi.input"], size or _ANY_BYTES, at_end=claim.take)
-        environ[CLAIMS_QUOTA] = claim.take
-        return None
+def _limits_of(environ: Environ, account: str, container: str) -> UploadLimits:
+    def lag_s() -> int:
+        infos: InfoService = environ[INFO]
+        info = infos.container(environ, account, container)
+        if info.sysmeta.get(BUCKET_FLAG) and not info.shard_generation:
+            info = infos.container(environ, account, hidden_container(container))
+        return _SHARD_REPORT_S if info.shard_generation else 0
+
+    bucket = container
+    while (outer := bucket_of(bucket)) is not None:  # A bucket and its segments share their claims.
+        bucket = outer
+    return UploadLimits(bucket, partial(quotas_of_upload, environ, account, container), lag_s)
+
+
+def limited_upload(
+    app: WSGIApp, limits: UploadLimits, environ: Environ, start_response: StartResponse
+) -> Iterable[bytes]:
+    """Executes an object's PUT within quotas."""
+    path = client_path_of(environ)
+    assert path is not None
+    claim, is_stored = UploadClaim(app, environ, path, limits), False
+    info = environ[INFO].container(environ, path.account, path.container)
+    try:
+        response = call(_early_refusal(app, environ, info, claim, limits) or app, environ)
+        is_stored = response.is_success
+    except QuotaExceeded as error:
+        response = call(over_quota(Request(environ), info.write_acl, error), environ)
+    except QuotaUnavailable as error:
+        response = call(retry_needed(str(error)), environ)
+    except Damaged as error:
+        response = call(damaged(error), environ)
+    finally:
+        claim.release(is_stored)
+    start_response(response.status_line, response.header_list)
+    return response.body
+
+
+def _early_refusal(
+    app: WSGIApp, environ: Environ, info: ContainerInfo, claim: UploadClaim, limits: UploadLimits
+) -> Response | None:
+    """Checks an upload before its body, and arranges its claim. Raises what UploadClaim.take() does."""
+    size = Request(environ).content_length
+    is_short = size is not None and size <= _SHORT_BYTES
+    for quota in claim.take(size or 0) if is_short else limits.remaining():
+        if (refused := _quota_refusal(app, environ, info, quota)) is not None:
+            return refused
+    if not is_short:
+        environ["wsgi.input"] = QuotaBody(environ["wsgi.input"], size or _ANY_BYTES, at_end=claim.take)
+    environ[QUOTA_CLAIMS] = (*environ.get(QUOTA_CLAIMS, ()), claim.take)
+    return None
 
 
 def _setting_refusal(environ: Environ) -> Response | None:
@@ -100,7 +130,7 @@ def _setting_refusal(environ: Environ) -> Response | None:
     return None
 
 
-def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, room: QuotaAllowance) -> Response | None:
+def _quota_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, room: QuotaAllowance) -> Response | None:
     """Returns a 413 if a PUT exceeds the quota, and a 503 if the quota would not count it.
 
     A body of unknown length is limited to the remaining quota instead.

@@ -1,4 +1,4 @@
-"""The claim of one upload on a container's quota, by which concurrent uploads count for each other on all nodes.
+"""The claim of one upload on a quota, by which concurrent uploads count for each other on all nodes.
 
 An upload claims its size, then reads the stored usage, and keeps the claim until its row counts. Any earlier upload is
 therefore among the claims, in the usage, or briefly in both. An upload that only the claims of others keep out is not
@@ -8,27 +8,38 @@ refused, but waits for their outcome.
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
+from typing import NamedTuple
 
 from objstore.core.names import ClientPath
 from objstore.core.quota import HeldClaim, QuotaAllowance, QuotaUnavailable, QuotaUsage
-from objstore.core.segment_names import bucket_of
-from objstore.core.uploads import BUCKET_FLAG, hidden_container
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
-from objstore.object_access.quota_usage import freed_by_upload, quotas_of_upload
+from objstore.object_access.quota_usage import freed_by_upload
 from objstore.runtime import green
 
 WAIT_S = 15.0
 """How long an upload waits for the claims of others. The object servers wait for its body meanwhile."""
 _FIRST_PAUSE_S, _PAUSE_MAX_S = 0.01, 0.5
-_SHARD_REPORT_S = 3
-"""The counts of a sharded container follow a write within this time."""
+
+
+class UploadLimits(NamedTuple):
+    """The quotas of a container, or those of an account.
+
+    name: The container under whose name the uploads that they count are claimed. It need not exist.
+    remaining: Fetches what they still allow. It raises Damaged.
+    lag_s: Returns how long their usage may lack a stored upload. Its claim is kept that long.
+    """
+
+    name: str
+    remaining: Callable[[], list[QuotaAllowance]]
+    lag_s: Callable[[], int]
 
 
 class UploadClaim:
     """The caller must call release() after the write."""
 
-    def __init__(self, app: WSGIApp, environ: Environ, path: ClientPath) -> None:
-        self._app, self._environ = app, environ
+    def __init__(self, app: WSGIApp, environ: Environ, path: ClientPath, limits: UploadLimits) -> None:
+        self._app, self._environ, self._limits = app, environ, limits
         self._infos: InfoService = environ[INFO]
         self._account, self._container = path.account or "", path.container or ""
         self._held: HeldClaim | None = None
@@ -50,18 +61,15 @@ class UploadClaim:
     def release(self, is_stored: bool = False) -> None:
         held, self._held = self._held, None
         if held is not None:
-            held.release(_SHARD_REPORT_S if is_stored and self._is_counted_late() else 0)
+            held.release(self._limits.lag_s() if is_stored else 0)
 
     def _attempt(self, size_bytes: int) -> list[QuotaAllowance] | None:
         """Returns None if the upload fits only without the claims of others."""
         self.release()
-        bucket = self._container
-        while (outer := bucket_of(bucket)) is not None:  # A bucket and its segments share their claims.
-            bucket = outer
-        self._held = self._infos.claim_quota(self._environ, self._account, bucket, size_bytes)
+        self._held = self._infos.claim_quota(self._environ, self._account, self._limits.name, size_bytes)
         own, others = QuotaUsage(size_bytes, 1), self._held.others
         together = QuotaUsage(size_bytes + others.size_bytes, 1 + others.count)
-        quotas = quotas_of_upload(self._environ, self._account, self._container)
+        quotas = self._limits.remaining()
         if all(quota.takes(together) for quota in quotas):
             return quotas
         info = self._infos.container(self._environ, self._account, self._container)
@@ -70,9 +78,3 @@ class UploadClaim:
             if not quota.after(freed).takes(own):
                 raise quota.after(freed).exceeded_by(own)
         return quotas if all(quota.after(freed).takes(together) for quota in quotas) else None
-
-    def _is_counted_late(self) -> bool:
-        info = self._infos.container(self._environ, self._account, self._container)
-        if info.sysmeta.get(BUCKET_FLAG) and not info.shard_generation:
-            info = self._infos.container(self._environ, self._account, hidden_container(self._container))
-        return bool(info.shard_generation)

@@ -1,16 +1,18 @@
-"""Concurrent uploads through several proxies store exactly what a bucket's quota allows."""
+"""Concurrent uploads through several proxies store exactly what a quota allows."""
 
 from collections import Counter
 
 import pytest
 
+from objstore.config.cluster import load_cluster
 from objstore.middleware.limits import upload_claim
+from objstore.middleware.limits.account_quotas import AccountQuotas
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.quota_claim import RESERVE
 from tests.integration.s3.test_segments_of_buckets import Films
 from tests.support.both_apis import Site
 from tests.support.iam import OWNER
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import ProxyClient, StorageNodes
 
 UPLOADS, FITTING = 8, 3
 SMALL, LARGE = 1000, 100_000
@@ -82,6 +84,17 @@ def test_replacements_in_a_full_bucket_take_turns(films, sites):
     films.put("o", bytes(SMALL))
     films.set(x_container_meta_quota_bytes=str(SMALL))
     assert stored_count(sites, lambda site, _: site.s3(OWNER, "PUT", f"/{films.name}/o", bytes(SMALL))) == UPLOADS
+
+
+def test_the_quota_of_an_account(nodes):
+    proxies, policies = [nodes.proxy(), nodes.proxy()], load_cluster(nodes.directory).policies
+    clients = [ProxyClient(each.app.at_the_edge(AccountQuotas(each.app, policies))) for each in proxies]
+    containers = [proxies[0].new_container() for _ in range(3)]
+    assert proxies[0].post("/v1/AUTH_a", {"x-account-meta-quota-bytes": str(FITTING * SMALL)}).status == 204
+    count = stored_count(
+        clients, lambda client, number: client.put(f"{containers[number % 3]}/{number}", body=bytes(SMALL))
+    )
+    assert count == FITTING
 
 
 def test_the_next_server_takes_the_claims_of_one_that_fails(films, sites, nodes, monkeypatch):

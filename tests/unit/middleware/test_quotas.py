@@ -2,7 +2,6 @@
 
 import pytest
 
-from objstore.core.errors import BodyTooLarge
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.policy import Policies, Policy
 from objstore.core.quota import QuotaAllowance, QuotaUsage
@@ -192,11 +191,7 @@ def test_nothing_is_asked_for_a_read():
 @pytest.mark.parametrize("size", [10, 11])
 def test_an_upload_of_unknown_length_may_send_what_is_left(ask, infos, size):
     chunked = {"wsgi.input": MemoryBody(b"x" * size)}
-    if size == 10:
-        assert ask(infos, headers={"Transfer-Encoding": "chunked"}, **chunked).status == 200
-    else:
-        with pytest.raises(BodyTooLarge):
-            ask(infos, headers={"Transfer-Encoding": "chunked"}, **chunked)
+    assert ask(infos, headers={"Transfer-Encoding": "chunked"}, **chunked).status == (200 if size == 10 else 413)
 
 
 TIGHT = {"quota-bytes": "100", "quota-count": "9"}
@@ -217,11 +212,7 @@ KEEPING = [
 )
 def test_a_replacement_frees_quota(ask, infos, is_measured, stored, size, status):
     body = {"body": b"x" * size} if is_measured else {"wsgi.input": MemoryBody(b"x" * size)}
-    try:
-        found = ask(infos, stored=stored, **body).status
-    except BodyTooLarge:
-        found = 413
-    assert found == status
+    assert ask(infos, stored=stored, **body).status == status
 
 
 @pytest.mark.parametrize("kind", KEEPING, ids=["enabled", "stack", "history", "oldest"])
