@@ -45,8 +45,8 @@ BODY_OF_PARAMETER = "body_of"
 _is_seconds = re.compile(r"[0-9]{1,10}(\.[0-9]{1,9})?").fullmatch
 
 
-def expired_until(sysmeta: Mapping[str, str]) -> Timestamp:
-    return Timestamp.parse(sysmeta.get(EXPIRED_UNTIL) or "0")
+def expired_until_s(sysmeta: Mapping[str, str]) -> float:
+    return float(sysmeta.get(EXPIRED_UNTIL) or "0")
 
 
 def parse_at(text: str, now: Timestamp) -> Timestamp:

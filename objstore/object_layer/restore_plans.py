@@ -9,7 +9,7 @@ from objstore.core.lifecycle.rules import DAY_S, stored_lifecycle
 from objstore.core.lifecycle.trash import stored_trash
 from objstore.core.listing import POSITION, Selection
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import ALL, CHANGES, INCOMPLETE, NO_VERSION, SNAPSHOT, TRASH, expired_until
+from objstore.core.undo import ALL, CHANGES, INCOMPLETE, NO_VERSION, SNAPSHOT, TRASH, expired_until_s
 from objstore.core.version_names import NULL
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.subrequest import SubResponse
@@ -49,7 +49,7 @@ def _complete_since_s(store: ObjectStore, request: ObjectRequest) -> float:
         if (trash := stored_trash(sysmeta)) is not None and trash.is_on:
             rules = [*trash.extended(rules), trash.rule]
         periods = [rule.noncurrent_days for rule in rules if rule.noncurrent_days]
-    return max([expired_until(sysmeta).seconds, *(store.clock.now().seconds - days * DAY_S for days in periods)])
+    return max([expired_until_s(sysmeta), *(store.clock.now().seconds - days * DAY_S for days in periods)])
 
 
 def _matching(keys: Iterator[tuple[str, Row | None]]) -> RowOfKey:

@@ -246,7 +246,7 @@ def test_tags_are_shared_with_the_bucket_but_a_post_cannot_replace_the_content(b
     bucket.snapshot()
     bucket("PUT", "/k?tagging", b"<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>")
     assert bucket("GET", "/k?tagging", at="s").texts("Value") == ["b"]
-    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}/other").status == 403
+    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}_segments/k/").status == 403
     assert bucket.swift("POST", "k", content_type="application/x-deleted;swift_versions_deleted=1").status in (400, 403)
     assert bucket.contents() == {"k": b"body"}
 
@@ -258,7 +258,7 @@ def test_a_swift_post_changes_an_unlocked_version_of_a_snapshot_in_a_bucket_with
     bucket.snapshot()
     assert bucket.swift("POST", "k", x_object_meta_a="b").status == 202
     assert bucket("HEAD", "/k", at="s").headers["x-amz-meta-a"] == "b"
-    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}/other").status == 403
+    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}_segments/k/").status == 403
     assert (bucket.contents(), bucket("GET", "/k").body) == ({"k": b"body"}, b"body")
 
 

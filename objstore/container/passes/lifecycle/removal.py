@@ -48,8 +48,8 @@ from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction
 from objstore.core.lifecycle.rules import DAY_S, LifecycleRule
 from objstore.core.object_tags import stored_tags
 from objstore.core.replicas import FROM_PAIR, REPLICA
-from objstore.core.timestamp import Timestamp
-from objstore.core.undo import EXPIRED_UNTIL, expired_until
+from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.core.undo import EXPIRED_UNTIL, expired_until_s
 from objstore.core.version_names import (
     BACKDATE_MAX_S,
     EXPIRED_PARAMETER,
@@ -164,13 +164,13 @@ class LifecycleRemover:
 
         It is raised as far as the rule reaches, so that the other removals of a pass need no further change.
         """
-        bucket, due, now = verification.bucket, verification.due, self.clock.now()
-        lost = Timestamp(due.successor.written if due.successor else due.current.changed if due.current else now.ticks)
+        bucket, due, now_s = verification.bucket, verification.due, self.clock.now().seconds
+        lost = due.successor.written if due.successor else due.current.changed if due.current else None
+        lost_s = now_s if lost is None else lost / TICKS_PER_SECOND
         sysmeta = verification.environ[keys.INFO].container(verification.environ, bucket.account, bucket.name).sysmeta
-        if lost > expired_until(sysmeta):
-            reach_s = now.seconds - min(rule.noncurrent_days or 0 for rule in due.rules) * DAY_S
-            until = Timestamp.from_seconds(reach_s) if reach_s > lost.seconds else lost
-            headers = {f"x-container-sysmeta-{EXPIRED_UNTIL}": until.normal}
+        if lost_s > expired_until_s(sysmeta):
+            reach_s = now_s - min(rule.noncurrent_days or 0 for rule in due.rules) * DAY_S
+            headers = {f"x-container-sysmeta-{EXPIRED_UNTIL}": f"{max(lost_s, reach_s):.5f}"}
             response = self.listings.request("POST", bucket.path, headers=headers)
             response.discard()
             if not response.is_success:
