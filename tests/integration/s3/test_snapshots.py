@@ -248,7 +248,7 @@ def test_tags_are_shared_with_the_bucket_but_a_post_cannot_replace_the_content(b
     bucket.snapshot()
     bucket("PUT", "/k?tagging", b"<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>")
     assert bucket("GET", "/k?tagging", at="s").texts("Value") == ["b"]
-    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}/other").status in (202, 403)
+    assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}_segments/k/").status in (202, 403)
     assert bucket.swift("POST", "k", content_type="application/x-deleted;swift_versions_deleted=1").status == 400
     assert bucket.contents() == {"k": b"body"}
 
