@@ -40,7 +40,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from tests.support import open_traffic
+from tests.support import identities
 from tests.support.cluster import like_a_newcomers
 from tests.support.tracing import prepare_for_tracing
 
@@ -270,5 +270,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    open_traffic.use_in_all_threads()
+    identities.use_in_all_threads(identities.OPEN)
     main()

@@ -30,7 +30,7 @@ from contextlib import contextmanager
 from objstore.http.client.api import ConnectionPool, request
 from objstore.http.server.listener import Server, ServerLimits
 from objstore.runtime import green
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 
 ANSWER = bytes(4096)
 FILE_BYTES = 1 << 30

@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import TextIO
 
 from objstore.runtime.clock import SystemClock
-from tests.support import open_traffic
+from tests.support import identities
 from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas
 from tests.support.iam import OWNER
@@ -113,5 +113,5 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
 
 
 if __name__ == "__main__":
-    open_traffic.use_in_all_threads()
+    identities.use_in_all_threads(identities.KEYED)
     sys.exit(main(sys.argv[1:], stdout=sys.stdout))

@@ -25,7 +25,7 @@ from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
 from objstore.object.app import app_factory
-from tests.support import open_traffic
+from tests.support import identities
 from tests.support.http import RawClient, running_server
 from tests.support.storage_nodes import StorageNodes
 
@@ -113,5 +113,5 @@ def _turn(client: RawClient, request: bytes, gets: int) -> float:
 
 
 if __name__ == "__main__":
-    open_traffic.use_in_all_threads()
+    identities.use_in_all_threads(identities.KEYED)
     sys.exit(main(sys.argv[1:], stdout=sys.stdout))

@@ -30,7 +30,7 @@ from objstore.http.server.listener import Server
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.runtime.checksum import crc32c, crc_text
 from objstore.runtime.green import spawn
-from tests.support.open_traffic import OPEN
+from tests.support.identities import OPEN
 
 SMALL_BYTES, TIMEOUT_S = 4096, 5.0
 SMALL, LARGE = os.urandom(SMALL_BYTES), os.urandom(1 << 20) * 64

@@ -33,7 +33,7 @@ from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.container_updates import UpdateDelivery
 from objstore.object.updates.delivery import ContainerReplica
 from objstore.wire.container_update import ContainerUpdate
-from tests.support import open_traffic
+from tests.support import identities
 from tests.support.tracing import prepare_for_tracing
 
 SMALL, LARGE = 4096, 64 << 20
@@ -199,5 +199,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    open_traffic.use_in_all_threads()
+    identities.use_in_all_threads(identities.OPEN)
     main()

@@ -25,7 +25,7 @@ from pathlib import Path
 from benchmarks.large_cluster import control_plane, data_plane
 from benchmarks.large_cluster.figures import Figures
 from objstore.cluster.state.members import NODES_MAX
-from tests.support import open_traffic
+from tests.support import identities
 from tests.support.large_cluster import DRIVES, LargeCluster, build_ring
 
 PARTS = {
@@ -86,5 +86,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    open_traffic.use_in_all_threads()
+    identities.use_in_all_threads(identities.OPEN)
     sys.exit(main())

@@ -38,8 +38,8 @@ from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
+from tests.support.identities import OPEN
 from tests.support.large_cluster import DRIVES, LargeCluster
-from tests.support.open_traffic import OPEN
 from tests.support.storage_nodes import KINDS, PATIENT, ProxyClient
 
 _CLIENTS = 16
