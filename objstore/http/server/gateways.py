@@ -21,14 +21,12 @@ from typing import NamedTuple
 from objstore.http.protocol.head import HeadError
 from objstore.http.server.console_channel import ENVIRON_KEY, ConsoleChannel
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.environ import TLS_VERSION, Environ
 
 __all__ = ["GATEWAY_ADDRESS", "TLS_VERSION", "TrustedGateways", "url_scheme"]
 
 GATEWAY_ADDRESS = "objstore.gateway_address"
 """The address of the connection, where REMOTE_ADDR was taken from a trusted gateway's header."""
-TLS_VERSION = "SSL_PROTOCOL"
-"""The protocol of the client's own connection, such as TLSv1.3. It is absent without TLS and behind a gateway."""
 HOPS_MAX = 16
 """The client of a longer chain of trusted gateways is unknown."""
 
@@ -64,9 +62,8 @@ class TrustedGateways:
         """
         peer = environ["REMOTE_ADDR"]
         if self._console is not None and ENVIRON_KEY in environ:
-            environ["wsgi.url_scheme"], environ["REMOTE_ADDR"] = self._console.client_of(environ.pop(ENVIRON_KEY))
+            environ.update(self._console.client_of(environ.pop(ENVIRON_KEY)))
             environ[GATEWAY_ADDRESS], environ["REMOTE_PORT"] = peer, ""
-            environ.pop(TLS_VERSION, None)
             return
         if not self._networks or peer not in self:
             return

@@ -23,6 +23,8 @@ StartResponse = Callable[..., Any]
 WSGIApp = Callable[[Environ, StartResponse], Iterable[bytes]]
 
 TRANSACTION_ID = "objstore.trans_id"
+TLS_VERSION = "SSL_PROTOCOL"
+"""The protocol of the client's own connection, such as TLSv1.3. It is absent or "" without TLS and behind a gateway."""
 AUTHORIZE = "objstore.authorize"
 """An Authorize callback. An auth filter sets it, and the proxy or a filter calls it once the container's ACL is
 known."""
