@@ -4,14 +4,14 @@ Each node has that configuration in a file, so sessions can be checked while the
 operator needs the console most. A node that has missed a logout catches up before it serves (node/config_follower.py).
 
 While the register cannot be written, the entry goes to the nodes directly, and they store it there later. Nothing then
-orders two logouts, so each one checks that the nodes' replies include it, and otherwise repeats itself on top of them.
+orders two logouts, so every merge of two configurations keeps those of both (cluster/configuration/document.py).
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from functools import partial, reduce
+from functools import partial
 
 from objstore.admin.configuration.replica import locked_replica, self_correcting, send_to_others
 from objstore.authz.console_sessions import LOGOUTS_ENTRY, ConsoleSession, LogoutList
@@ -22,7 +22,6 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.proxy.register import RegisterUnavailable
 
 _AUTHOR = "the console"
-_ATTEMPTS = 3
 
 
 def log_out(directory: ClusterDirectory, session: ConsoleSession) -> list[str]:
@@ -30,26 +29,16 @@ def log_out(directory: ClusterDirectory, session: ConsoleSession) -> list[str]:
 
     Raises DomainError, ConfigError or OSError.
     """
-    of_others = ClusterConfig()
-    for _ in range(_ATTEMPTS):
-        config, is_in_register = _store(directory, session, of_others)
-        replies, silent = send_to_others(directory, config, REQUEST_TIMEOUT_S)
-        configs = {name: reply.config or ClusterConfig() for name, reply in replies.items()}
-        lacking = {name for name, each in configs.items() if _changes(session, each)}
-        if not lacking:
-            break
-        of_others = reduce(ClusterConfig.merged, configs.values())
+    config, is_in_register = _store(directory, session)
+    replies, silent = send_to_others(directory, config, REQUEST_TIMEOUT_S)
+    lacking = {name for name, reply in replies.items() if _changes(session, reply.config or ClusterConfig())}
     catching_up = self_correcting(directory, config, silent) if silent and is_in_register else set()
     return sorted(lacking | (silent.keys() - catching_up))
 
 
-def _store(
-    directory: ClusterDirectory, session: ConsoleSession, of_others: ClusterConfig
-) -> tuple[ClusterConfig, bool]:
+def _store(directory: ClusterDirectory, session: ConsoleSession) -> tuple[ClusterConfig, bool]:
     """Applies the logout to this node. Returns its configuration, and whether the register has that too."""
     with locked_replica(directory) as replica:
-        if of_others.entries:
-            replica.files.apply(of_others)
         try:
             return replica.synchronize(_AUTHOR, partial(_changes, session)).config, True
         except RegisterUnavailable:

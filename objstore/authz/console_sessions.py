@@ -81,13 +81,18 @@ class LogoutList:
     def with_ended(self, session: ConsoleSession) -> LogoutList:
         if self.has(session):
             return self
-        ended = {**self.ended, session.id: session.logout_count}
-        if len(ended) > LOGOUTS_MAX:
+        return self.merged(LogoutList(max(self.count, session.logout_count) + 1, {session.id: session.logout_count}))
+
+    def merged(self, other: LogoutList) -> LogoutList:
+        """Returns a list with the logouts of both. It equals this one if the other adds nothing."""
+        added = {scope: count for scope, count in other.ended.items() if not self.has(ConsoleSession(scope, count))}
+        ended = {**self.ended, **added}
+        while len(ended) > LOGOUTS_MAX:
             ((user, own_count),) = Counter(scope[:_USER_DIGITS] for scope in ended).most_common(1)
             wider = user if own_count > _LOGOUTS_OF_USER else ""
             oldest = sorted((each for each in ended if each.startswith(wider) and each != wider), key=ended.__getitem__)
             ended[wider] = max(ended.get(wider, -1), ended.pop(oldest[0]), ended.pop(oldest[1]))
-        return LogoutList(max(self.count, session.logout_count) + 1, ended)
+        return LogoutList(max(self.count, other.count), ended)
 
     def dump(self) -> str:
         return json.dumps({"count": self.count, "ended": self.ended}, separators=(",", ":"))

@@ -1,12 +1,16 @@
 """A logout in a cluster of several machines."""
 
 import json
+import time
+from functools import partial
 from urllib.parse import urlsplit
 
 import pytest
 
-from objstore.admin.configuration.replica import ConfigReplica
+from objstore.admin.configuration.replica import ConfigReplica, send_to_others
 from objstore.admin.logout import log_out
+from objstore.authz.console_sessions import LOGOUTS_ENTRY, LogoutList
+from objstore.cluster.configuration.record import read_record
 from objstore.config.cluster import load_cluster
 from objstore.proxy.console_sessions import ConsoleSessions
 from objstore.proxy.register import RegisterUnavailable
@@ -52,3 +56,23 @@ def test_a_logout_reaches_every_node_without_the_register_and_one_that_was_stopp
         assert not is_valid(first, ended) and not is_valid(second, ended)
         stopped.start_unready()
         assert [is_valid(stopped, token) for token in (ended, unstored, other)] == [False, False, True]
+
+
+def test_a_logout_without_the_register_outlasts_one_of_a_node_that_has_missed_it(tmp_path, monkeypatch):
+    with three_peers(tmp_path, has_console=True) as machines:
+        first, second, cut_off = machines
+        wait_until_settled(machines)
+        (path, unstored), (_, ended) = (log_in(first) for _ in range(2))
+        sessions = ConsoleSessions(load_cluster(first.directory.etc))
+        stale = read_record(cut_off.directory).config
+        monkeypatch.setattr(ConfigReplica, "synchronize", refuse)
+        assert log_out(first.directory, sessions.session_of(unstored["X-Auth-Token"])) == []
+        monkeypatch.undo()
+
+        # This is what a node sends that has applied the later logout to the configuration without the earlier one.
+        logouts = LogoutList().with_ended(sessions.session_of(ended["X-Auth-Token"]))
+        later = stale.changed({LOGOUTS_ENTRY: logouts.dump()}, "the console", int(time.time()) + 1)
+        assert len(send_to_others(cut_off.directory, later)[0]) == 2
+        for machine in (first, second):
+            requests = (partial(machine.raw_request, "HEAD", path, headers=token) for token in (unstored, ended))
+            assert [first_decision(lambda each=each: each()[0]) for each in requests] == [401, 401]

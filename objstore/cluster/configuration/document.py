@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
+from objstore.authz.console_sessions import LOGOUTS_ENTRY, LogoutList
 from objstore.cluster.strict_json import BadFields, Fields
 
 ENTRIES_MAX = 100_000
@@ -63,11 +64,13 @@ class ClusterConfig:
         """Returns the later entry of each name.
 
         Of two versions of one history, that is the later version. Histories differ only if the register has been lost
-        with its drives, and the nodes' copies then restore it in any order.
+        with its drives, and the nodes' copies then restore it in any order. Logouts are also made while the register is
+        unavailable, so those of both entries are kept.
         """
         entries = dict(self.entries)
         for name, entry in other.entries.items():
-            entries[name] = max(entry, entries.get(name, entry), key=_order)
+            earlier, later = sorted((entry, entries.get(name, entry)), key=_order)
+            entries[name] = _with_logouts_of(later, earlier) if name == LOGOUTS_ENTRY and earlier != later else later
         return ClusterConfig(entries, self.nodes | other.nodes)
 
     def to_json(self) -> dict[str, Any]:
@@ -84,6 +87,12 @@ class ClusterConfig:
         if not isinstance(nodes, list) or not all(isinstance(node, str) for node in nodes):
             raise BadFields("configuration: nodes: expected a list of ids")
         return cls({name: _entry(entries.object(name)) for name in entries.names(ENTRIES_MAX)}, frozenset(nodes))
+
+
+def _with_logouts_of(later: ConfigEntry, earlier: ConfigEntry) -> ConfigEntry:
+    own = LogoutList.load(later.value)
+    merged = own.merged(LogoutList.load(earlier.value))
+    return later if merged == own else replace(later, value=merged.dump(), version=later.version + 1)
 
 
 def _order(entry: ConfigEntry) -> tuple[int, int, str, str]:

@@ -1,8 +1,8 @@
 """The list of logouts stays bounded, and never lets an ended session return."""
 
 from objstore.authz import console_sessions
-from objstore.authz.console_sessions import LoginChallenge, LogoutList
-from objstore.cluster.configuration.document import VALUE_MAX
+from objstore.authz.console_sessions import LOGOUTS_ENTRY, LoginChallenge, LogoutList
+from objstore.cluster.configuration.document import VALUE_MAX, ClusterConfig
 
 
 def log_in(logouts, user):
@@ -44,3 +44,18 @@ def test_many_users_displace_the_oldest_logouts_without_reviving_them(monkeypatc
 def test_a_full_list_fits_into_an_entry_of_the_configuration():
     ids = (log_in(LogoutList(), "a:b").id for _ in range(console_sessions.LOGOUTS_MAX))
     assert len(LogoutList(10**12, dict.fromkeys(ids, 10**12)).dump()) < VALUE_MAX
+
+
+def test_copies_of_the_configuration_that_have_diverged_keep_the_logouts_of_both(monkeypatch):
+    monkeypatch.setattr(console_sessions, "LOGOUTS_MAX", 30)
+    for common_count in (0, 29, 100):
+        common, earlier = after_logouts(LogoutList(), map(str, range(common_count)))
+        (one, of_one), (other, of_other) = after_logouts(common, "ab"), after_logouts(common, "cde")
+        without_register = ClusterConfig().changed({LOGOUTS_ENTRY: one.dump()}, "", 1)
+        of_register = without_register.changed({LOGOUTS_ENTRY: other.dump()}, "", 2)
+        merged = without_register.merged(of_register)
+        logouts = LogoutList.load(merged.value(LOGOUTS_ENTRY))
+        assert all(map(logouts.has, earlier + of_one + of_other)) and len(logouts.ended) <= 30
+        assert not logouts.has(log_in(logouts, "a"))
+        assert merged == of_register.merged(without_register) == merged.merged(merged)
+        assert all(merged.merged(each) == each.merged(merged) == merged for each in (without_register, of_register))
