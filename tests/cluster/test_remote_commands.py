@@ -223,3 +223,12 @@ def test_status_says_how_the_cluster_is(run):
 def test_what_is_done_on_a_node_says_so(run, words):
     code, _, error = run(*words, "DIR")
     assert code == 2 and "must be run on a node, with the node's directory" in error
+
+
+def test_a_new_user_with_rights_has_only_the_access_key_that_is_shown(cluster, run):
+    code, output, _ = run("user", "add", "DIR", "admin:reader", "--read", "logs", "--json", "--secrets")
+    shown = json.loads(output)
+    listed = json.loads(run("user", "list-keys", "DIR", "admin:reader", "--json")[1])
+    assert (code, [each["id"] for each in listed]) == (0, [shown["access_key"]])
+    assert objstore("user", "secret", cluster.directory.root, shown["access_key"])[1].strip() == shown["secret_key"]
+    assert run("user", "remove", "DIR", "admin:reader")[0] == 0

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from objstore.admin.remote.client import ConsoleClient, texts
@@ -24,6 +24,8 @@ class RemoteUsers:
     """The user operations of a remote cluster. Every method may raise UserError or the errors of ConsoleClient."""
 
     console: ConsoleClient
+    _new_secrets: dict[str, str] = field(default_factory=dict, init=False, repr=False)
+    """The secrets of the default access keys of the users that add() has created, by ID."""
 
     @property
     def where(self) -> str:
@@ -60,10 +62,17 @@ class RemoteUsers:
         raise UserError(f"{account}:{name}: {_NOT_SHOWN}")
 
     def secret(self, key_id: str) -> str:
-        raise UserError(f"{key_id}: {_NOT_SHOWN}")
+        if key_id not in self._new_secrets:
+            raise UserError(f"{key_id}: {_NOT_SHOWN}")
+        return self._new_secrets[key_id]
 
     def add(self, user: NewUser) -> list[str]:
-        return self._changed("POST", "users", user=str(user), groups=list(user.groups), key=user.key)
+        def created(response: Fields) -> list[str]:
+            self._new_secrets[response.text("access_key")] = response.text("secret_key")
+            return texts(response, "notes")
+
+        fields = {"user": str(user), "groups": list(user.groups), "key": user.key}
+        return self.console.request(created, "POST", "users", fields=fields)
 
     def change_key(self, account: str, name: str, key: str) -> list[str]:
         return self._changed("POST", "users", f"{account}:{name}", key=key)

@@ -6,6 +6,7 @@ import argparse
 import getpass
 import json
 import shlex
+from dataclasses import replace
 
 from objstore.admin.journal import current_author
 from objstore.admin.remote.users import RemoteUsers
@@ -159,9 +160,9 @@ def _add(user: NewUser, users: AnyUsers, arguments: argparse.Namespace, terminal
 
 
 def _first_access_key(user: NewUser, users: AnyUsers) -> tuple[KeyPair, list[str]]:
-    """Returns a new user's default key pair. A console does not reveal that one, so another is created there."""
-    own = [pair for pair in users.access_keys() if pair.identity == str(user)] if users.can_reveal_keys else []
-    return (own[0], []) if own else users.add_access_key(str(user), None, "")
+    """Returns a new user's default key pair, or a new one if the user has none."""
+    own = [pair for pair in users.access_keys() if pair.identity == str(user)]
+    return (replace(own[0], secret=users.secret(own[0].id)), []) if own else users.add_access_key(str(user), None, "")
 
 
 def _new_user_to_json(user: NewUser, pair: KeyPair | None, *, has_secrets: bool) -> dict[str, object]:
