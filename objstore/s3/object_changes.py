@@ -11,8 +11,9 @@ from collections.abc import Callable, Mapping
 
 from objstore.core.version_names import is_plain_time
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.s3.call import VERSION_ID, S3Call
+from objstore.s3.call import VERSION_ID, S3Call, WriteGuard
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.metadata import repeated_headers
 from objstore.wire.object_change import READ_AT, READ_VERSION
@@ -40,28 +41,34 @@ def head_object(call: S3Call, *, is_newest: bool = False) -> dict[str, str]:
 def change_object(
     call: S3Call,
     headers: Mapping[str, str],
-    changes: Callable[[Mapping[str, str]], Mapping[str, str]],
+    changes: Callable[[Mapping[str, str]], Mapping[str, str | None]],
     *,
     is_authorized: bool = False,
+    condition: WriteGuard | None = None,
 ) -> SubResponse:
     """Sends the POST that changes an object, and returns its response. Raises S3Error.
 
     headers: The result of head_object().
-    changes: Returns the headers to set, given the object's current headers.
+    changes: Returns the headers to set, given the object's current headers. None leaves a header out.
     is_authorized: As in S3Call.subrequest().
+    condition: The precondition of the POST.
 
     A 409 means that another request has changed the object since this one began, possibly in a different header. The
     change is then applied to the new state.
     """
     query = call.version_query(call.query.get("versionId"))
+    facts = None if condition is None else {CONDITION: condition.refusal}
     for _ in range(_TRIES):
-        sent, version = {**repeated_headers(headers), **changes(headers)}, headers.get(VERSION_ID, "")
+        wanted, version = {**repeated_headers(headers), **changes(headers)}, headers.get(VERSION_ID, "")
+        sent = {name: value for name, value in wanted.items() if value is not None}
         # A version that has been stored again has a later timestamp than its id.
         if written := max(version if is_plain_time(version) else "", headers.get(WRITTEN, "")):
             sent[READ_AT] = written.partition("_")[0]
         if version:
             sent[READ_VERSION] = version
-        response = call.subrequest("POST", key=call.key, query=query, headers=sent, is_authorized=is_authorized)
+        response = call.subrequest(
+            "POST", key=call.key, query=query, headers=sent, is_authorized=is_authorized, facts=facts
+        )
         if response.status != HTTPStatus.CONFLICT:
             break
         response.discard()

@@ -6,14 +6,18 @@
 An empty `?tags-of=` selects the container itself, and `version-id` selects a version of the object. A server without
 this feature treats the GET as a listing and the POST as one that changes nothing, so no object is at risk.
 
+A POST with If-Match replaces only the set whose response had that ETag, and otherwise gets 412.
+
 The requests run S3's operations (s3/operations/tagging.py) and are authorized as S3's actions. Their responses have the
 Swift API's format.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from objstore.authz.operation import tag_values
 from objstore.core.errors import BadRequest
@@ -26,6 +30,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, page, plain
 from objstore.s3.actions import amend
 from objstore.s3.call import S3Call
+from objstore.s3.conditions import EnvironEntries, Precondition
 from objstore.s3.operations import tagging
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.tags import BUCKET_TAGS_MAX, OBJECT_TAGS_MAX, Tags, checked
@@ -76,16 +81,36 @@ def _respond(call: S3Call) -> Response:
             kept = {name: response.headers[name] for name in ("www-authenticate",) if name in response.headers}
             return page(response.status, headers=kept)
         if call.method == "GET":
-            return _shown(tagging.object_tags(call)[0] if call.target.key else tagging.bucket_tags(call) or {})
+            return _shown(_stored_tags(call))
+        condition = _UnchangedTags(call) if "HTTP_IF_MATCH" in call.environ else None
         if call.target.key:
-            tagging.replace_object_tags(call, new_tags)
+            tagging.replace_object_tags(call, new_tags, condition)
         else:
+            if condition is not None:
+                condition.judge({})  # Container servers have no conditional write, so this check is not atomic.
             tagging.replace_bucket_tags(call, new_tags)
         return _shown(new_tags)
     except S3Error as error:
         return plain(error.status, error.message)
     except BadRequest as error:
         return plain(status_of(error) or HTTPStatus.BAD_REQUEST, error.reason)
+
+
+@dataclass(frozen=True, slots=True)
+class _UnchangedTags(Precondition):
+    call: S3Call
+
+    def judge(self, facts: EnvironEntries) -> None:
+        if _etag(_stored_tags(self.call)) != self.call.environ["HTTP_IF_MATCH"]:
+            raise S3Error("PreconditionFailed")
+
+
+def _stored_tags(call: S3Call) -> Tags:
+    return tagging.object_tags(call)[0] if call.target.key else tagging.bucket_tags(call) or {}
+
+
+def _etag(tags: Tags) -> str:
+    return f'"{hashlib.sha256(json.dumps(sorted(tags.items())).encode()).hexdigest()}"'
 
 
 def _tags_in_body(call: S3Call, most: int) -> Tags:
@@ -100,4 +125,4 @@ def _tags_in_body(call: S3Call, most: int) -> Tags:
 
 
 def _shown(tags: Tags) -> Response:
-    return Response(HTTPStatus.OK, {"content-type": JSON}, json.dumps(tags).encode())
+    return Response(HTTPStatus.OK, {"content-type": JSON, "etag": _etag(tags)}, json.dumps(tags).encode())

@@ -1,13 +1,15 @@
 """The console forwards Swift API requests to the proxy without changing whose requests they are."""
 
 import http.client
+import ssl
 import time
 from contextlib import closing
 from urllib.parse import urlsplit
 
 import pytest
 
-from tests.support.cluster import Cluster
+from tests.support.cluster import Cluster, until
+from tests.support.iam import deny, policy
 
 pytestmark = pytest.mark.long
 CLIENT = "127.0.0.9"
@@ -82,3 +84,58 @@ def test_a_chunked_upload_is_refused_and_not_stored_empty(cluster, login):
     path, token = login
     assert send(cluster.console_url, "PUT", f"{path}/c/chunked", token, iter([b"x"]))[0] == 411
     assert cluster.request("HEAD", "/c/chunked")[0] == 404
+
+
+def test_a_policy_sees_the_clients_version_of_tls(tmp_path):
+    cluster = Cluster(tmp_path / "c", nodes=1, replicas=1, has_console=True, options=["--tls-self-signed"])
+
+    def request(version, method, target, headers, body=None):
+        context = ssl.create_default_context()
+        context.check_hostname, context.verify_mode, context.maximum_version = False, ssl.CERT_NONE, version
+        address = urlsplit(cluster.console_url).netloc
+        with closing(http.client.HTTPSConnection(address, timeout=60, context=context)) as connection:
+            connection.request(method, target, body, headers)
+            return connection.getresponse()
+
+    old, new = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
+    condition = {"NumericLessThan": {"s3:TlsVersion": 1.3}}
+    denial = policy(deny("s3:GetObject", "arn:aws:s3:::guarded/*", Principal="*", Condition=condition))
+    with cluster:
+        credentials = {"X-Auth-User": "admin:admin", "X-Auth-Key": cluster.key("admin:admin")}
+        token = {"X-Auth-Token": request(new, "GET", "/auth/v1.0", credentials).headers["x-auth-token"]}
+        path = "/v1/AUTH_admin/guarded"
+        assert [request(new, "PUT", each, token, b"").status for each in (path, f"{path}/o")] == [201, 201]
+        assert request(new, "POST", f"{path}?s3=policy&method=PUT", token, denial).status == 204
+        assert [request(version, "GET", f"{path}/o", token).status for version in (old, new)] == [403, 200]
+
+
+def test_a_bucket_is_created_only_with_a_token_that_may_do_so(cluster, login):
+    path, token = login
+    other = {"X-Auth-Token": cluster.token("cluster:admin")}
+    cluster.add_user("guest:ann", "k", ".admin")
+    credentials = {"X-Auth-User": "guest:ann", "X-Auth-Key": "k"}
+    guest = until(
+        lambda: cluster.raw_request("GET", "/auth/v1.0", headers=credentials)[1].get("x-auth-token"), "a login"
+    )
+
+    def create(account_path, headers):
+        return send(cluster.console_url, "POST", f"{account_path}/claimed?s3=bucket&method=PUT", headers)[0]
+
+    assert [create(path, {"X-Auth-Token": each}) for each in ("", "wrong", guest)] == [403] * 3
+    assert [create("/v1/AUTH_cluster", other), create("/v1/AUTH_cluster", other), create(path, token)] == [
+        200,
+        409,
+        409,
+    ]
+
+
+def test_an_expiry_needs_the_permission_to_delete(cluster, login):
+    path, token = login
+    for each in ("/kept", "/kept/o"):
+        cluster.request("PUT", each)
+    target = f"{path}/kept?s3=objectExpiry&method=PUT&key=o"
+    assert send(cluster.console_url, "POST", target, {"X-Auth-Token": "wrong"}, "60")[0] == 403
+    denial = policy(deny("s3:DeleteObject", "arn:aws:s3:::kept/*", Principal="*"))
+    assert cluster.request("POST", "/kept", denial.encode(), query="?s3=policy&method=PUT")[0] == 204
+    assert [send(cluster.console_url, "POST", target, token, body)[0] for body in ("60", "-1", "0")] == [403, 400, 200]
+    assert "x-delete-at" not in cluster.request("HEAD", "/kept/o")[1]

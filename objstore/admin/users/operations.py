@@ -163,8 +163,14 @@ class LocalUsers:
     def change_key(self, account: str, name: str, key: str) -> list[str]:
         return self._edit_user(lambda: self._users().change_key(account, name, key), account, name, "passwd")
 
-    def change_groups(self, account: str, name: str, groups: tuple[str, ...]) -> list[str]:
+    def change_groups(
+        self, account: str, name: str, groups: tuple[str, ...], *, expected: tuple[str, ...] | None = None
+    ) -> list[str]:
+        """expected: The groups that the user must still have, or None for any."""
+
         def edit() -> None:
+            if expected is not None and set(expected) != set(self.find(account, name).groups):
+                raise UserError(f"{account}:{name} has changed meanwhile, so nothing was saved; try again")
             if RESELLER_ADMIN not in groups:
                 self._check_not_last(f"{account}:{name}")
             self._users().change_groups(account, name, groups)

@@ -58,10 +58,11 @@ def create_user(asked: AdminRequest) -> Mapping[str, Any]:
 
 
 def change_groups(asked: AdminRequest) -> Mapping[str, Any]:
-    groups = _groups(asked.fields())
+    fields = asked.fields()
+    groups, expected = _groups(fields), _groups(fields, "if_groups") if "if_groups" in fields else None
     if RESELLER_ADMIN not in groups:
         _check_other(asked)
-    return {"notes": _users(asked).change_groups(*parse_name(asked.name), groups)}
+    return {"notes": _users(asked).change_groups(*parse_name(asked.name), groups, expected=expected)}
 
 
 def change_key(asked: AdminRequest) -> Mapping[str, Any]:
@@ -136,10 +137,10 @@ def _key(fields: Fields) -> str:
     return fields.text("key", _NAME_MAX) if "key" in fields else new_key()
 
 
-def _groups(fields: Fields) -> tuple[str, ...]:
-    groups = fields.plain().get("groups")
+def _groups(fields: Fields, name: str = "groups") -> tuple[str, ...]:
+    groups = fields.plain().get(name)
     if not isinstance(groups, list) or len(groups) > _GROUPS_MAX or not all(isinstance(each, str) for each in groups):
-        raise BadFields(f"groups: expected a list of at most {_GROUPS_MAX} names")
+        raise BadFields(f"{name}: expected a list of at most {_GROUPS_MAX} names")
     if not all(groups):
         raise UserError("a group name must not be empty")
     return tuple(dict.fromkeys(groups))

@@ -36,7 +36,7 @@ TARGET_REQUESTS = "replication-targets"
 _BODY_BYTES_MAX = 128 << 10
 _SHOWN = "name kind endpoint access_key region bytes_per_s accounts source_bucket bucket options approved_by".split()
 _CHANGEABLE = set("name kind endpoint access_key secret region authorities bytes_per_s accounts options".split())
-_FIELDS = {"add": {"source_bucket", "bucket", *_CHANGEABLE}, "set": _CHANGEABLE, "remove": {"name"}}
+_FIELDS = {"add": {"source_bucket", "bucket", *_CHANGEABLE}, "set": {"if_accounts", *_CHANGEABLE}, "remove": {"name"}}
 _OPTIONS = {"plaintext", "project", "project_domain", "user_domain"}
 _log = logging.getLogger("objstore.proxy")
 
@@ -80,11 +80,11 @@ def _is_valid(name: str, value: object) -> bool:
     match name, value:
         case "bytes_per_s", int(count):
             return 0 <= count < 1 << 53
-        case "accounts", list(texts):
+        case "accounts" | "if_accounts", list(texts):
             return all(_is_valid("", each) for each in texts)
         case "options", dict(options):
             return options.keys() <= _OPTIONS and all(_is_valid("", each) for each in options.values())
-        case _, str(text) if name not in ("bytes_per_s", "accounts", "options"):
+        case _, str(text) if name not in ("bytes_per_s", "accounts", "if_accounts", "options"):
             return text.isprintable() or (name == "authorities" and text.isascii())
     return False
 
@@ -94,6 +94,7 @@ def _change(
 ) -> ReplicationTarget:
     """Applies a change, and returns the target. Raises DestinationRefused and TargetsUnavailable."""
     new = _new_target(request, fields, account) if action == "add" else None
+    expected = fields.pop("if_accounts", None)
 
     def add(targets: dict[str, ReplicationTarget]) -> ReplicationTarget:
         assert new is not None
@@ -106,6 +107,8 @@ def _change(
         target = targets.get(fields.get("name", ""))
         if target is None or target.is_site:
             raise DestinationRefused(f"There is no such target. The targets are: {', '.join(targets) or 'none'}.")
+        if expected is not None and set(target.accounts) not in (set(expected), set(fields.get("accounts", expected))):
+            raise DestinationRefused("The target's accounts have changed meanwhile, so nothing was saved. Try again.")
         if action == "remove":
             remove_target(targets, target.name)
         else:

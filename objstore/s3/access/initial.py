@@ -32,14 +32,12 @@ _OWNERSHIP = "HTTP_X_AMZ_OBJECT_OWNERSHIP"
 _DISCARDED_ACL = Permission("s3:PutObjectAcl", GrantedBy.DEFAULT)
 
 
-def new_bucket_headers(call: S3Call, sysmeta: Mapping[str, str]) -> dict[str, str]:
+def new_bucket_headers(call: S3Call, owner: str, sysmeta: Mapping[str, str]) -> dict[str, str]:
     """Returns the headers that CreateBucket stores with the container. Raises S3Error.
 
     The headers follow from the request's own headers and from the defaults for new buckets.
     sysmeta: Further system metadata to store.
     """
-    assert call.signed is not None
-    owner = call.signed.key.owner
     ownership = call.environ.get(_OWNERSHIP, "")
     if ownership and ownership not in OWNERSHIPS:
         raise invalid_argument(

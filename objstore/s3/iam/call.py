@@ -6,6 +6,7 @@ neither stores nor returns anything for an action that has not done so.
 
 from __future__ import annotations
 
+import hashlib
 import re
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Mapping, Sized
@@ -170,6 +171,14 @@ class IamCall:
 
     def identity_policy(self, characters_max: int) -> str:
         return self.document("PolicyDocument", read_identity_policy, characters_max, with_policy(self.caller.environ))
+
+    def check_unchanged(self, stored: str) -> None:
+        """Refuses to replace a document, or "" for none, unless it is the one that the caller has read.
+
+        IfSha256 is this store's own, optional parameter. It is the digest of the document as responses carry it.
+        """
+        if self.parameters.get("IfSha256") not in (None, hashlib.sha256(encoded(stored).encode()).hexdigest()):
+            raise QueryRefused("ConcurrentModification", "The policy has changed since it was read.")
 
     # Results
 

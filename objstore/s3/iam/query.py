@@ -34,6 +34,7 @@ _RECORDED_PARAMETERS = """
     """.split()
 _STATUSES = {
     "AccessDenied": HTTPStatus.FORBIDDEN,
+    "ConcurrentModification": HTTPStatus.CONFLICT,
     "DeleteConflict": HTTPStatus.CONFLICT,
     "EntityAlreadyExists": HTTPStatus.CONFLICT,
     "LimitExceeded": HTTPStatus.CONFLICT,

@@ -164,22 +164,26 @@ def _rows_of(call: S3Call, names: list[str]) -> list[dict[str, str]]:
 
 
 def create(call: S3Call) -> Response:
+    if call.signed is None:
+        raise S3Error("AccessDenied")
+    check_new_bucket(call.bucket)
+    body = call.body()
+    return create_in(call, call.signed.key.account, *(_configured(call, body) if body else ({}, "")))
+
+
+def create_in(call: S3Call, account: str, sysmeta: dict[str, str], policy: str) -> Response:
+    """Creates a bucket with a valid name for an authenticated client. `policy` is "" for the default."""
     try:
-        return _create(call)
+        return _create(call, account, sysmeta, policy)
     except S3Error as error:
         if error.code != "NoSuchBucket":
             raise
         raise S3Error("OperationAborted", "The bucket is being deleted. Try again.", error.fields) from None
 
 
-def _create(call: S3Call) -> Response:
-    if call.signed is None:
-        raise S3Error("AccessDenied")
-    bucket, account = call.bucket, call.signed.key.account
-    check_new_bucket(bucket)
-    body = call.body()
-    sysmeta, policy = _configured(call, body) if body else ({}, "")
-    headers = new_bucket_headers(call, sysmeta) | ({_POLICY: policy} if policy else {})
+def _create(call: S3Call, account: str, sysmeta: dict[str, str], policy: str) -> Response:
+    bucket = call.bucket
+    headers = new_bucket_headers(call, call.owner_of(account), sysmeta) | ({_POLICY: policy} if policy else {})
     lock = object_lock.of_new_bucket(call)
     names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
     # This read precedes the claim, so a deletion that it reveals has an earlier timestamp and spares the claim.

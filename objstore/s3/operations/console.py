@@ -4,6 +4,8 @@ PUT ?s3=publicLevel               The body is no, read or list, as for `objstore
 GET ?s3=objectEncryption&key=K    The object's encryption, which HeadObject hides without a customer's key.
 GET ?s3=objectStorageClass&key=K  The object's storage class, which the Swift API does not show.
 DELETE ?s3=objectVersion&key=K    DeleteObject for the version in versionId. It can bypass governance retention.
+PUT ?s3=objectExpiry&key=K        The body is the seconds until the object expires, or 0 for never.
+PUT ?s3=bucket                    CreateBucket, unless the bucket exists. X-Storage-Policy selects its policy.
 PUT ?s3=removalCheck              Reports whether a recursive deletion would be refused (removal_check.py).
 """
 
@@ -24,14 +26,15 @@ from objstore.http.wsgi.subrequest import call as send
 from objstore.s3.access import acls, policies
 from objstore.s3.access.public_level import NO_POLICY, READ_ACL, SETTABLE_LEVELS, set_level
 from objstore.s3.call import SOURCE, S3Call
-from objstore.s3.object_changes import head_object
-from objstore.s3.operations import deletions
+from objstore.s3.object_changes import change_object, head_object
+from objstore.s3.operations import buckets, deletions
 from objstore.s3.operations.removal_check import check_removal
 from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import Content, document, parsed
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.target import check_new_bucket
 
-_LEVEL_BYTES_MAX = 64
+_WORD_BYTES_MAX = 64
 _OF_ACCESS = {**policies.OPERATIONS, **acls.OPERATIONS}
 
 
@@ -58,9 +61,35 @@ def delete_version(call: S3Call, app: WSGIApp) -> Response:
     return deletions.delete(call)
 
 
+def put_expiry(call: S3Call, app: WSGIApp) -> Response:
+    """Sets or clears an expiry and keeps the other metadata, also of a concurrent upload. Raises S3Error."""
+    seconds = call.body(_WORD_BYTES_MAX)
+    if not seconds.isdigit():
+        raise S3Error("InvalidArgument", "The body must be a number of seconds.")
+    del call.environ[keys.S3_REQUEST]  # This is the Swift API's POST, whose expiry needs the permission to delete.
+    wanted = {"x-delete-at": None, "x-delete-after": seconds.decode() if int(seconds) else None}
+    response = change_object(call, head_object(call), lambda _: wanted)
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    return _xml("ObjectExpiry", [])
+
+
+def create_bucket(call: S3Call, app: WSGIApp) -> Response:
+    """Runs CreateBucket in the account of the request's path. Raises S3Error."""
+    check_new_bucket(call.bucket)
+    response = call.subrequest("HEAD")  # This verifies the token before the name is claimed.
+    response.discard()
+    if response.is_success:
+        raise S3Error("BucketAlreadyOwnedByYou", "A bucket with this name already exists.")
+    if response.status != HTTPStatus.NOT_FOUND:
+        raise call.failure(response)
+    return buckets.create_in(call, call.account, {}, call.header("x-storage-policy") or "")
+
+
 def put_public_level(call: S3Call, app: WSGIApp) -> Response:
     """Sets the access that everyone has. Each step is authorized as the request that it is. Raises S3Error."""
-    level = call.body(_LEVEL_BYTES_MAX).decode(errors="replace").strip().lower()
+    level = call.body(_WORD_BYTES_MAX).decode(errors="replace").strip().lower()
     if level not in SETTABLE_LEVELS:
         raise S3Error("InvalidArgument", f"The body must be one of {', '.join(SETTABLE_LEVELS)}.")
     set_level(_TokenRequests(call, app), call.bucket, level)
@@ -122,6 +151,8 @@ CONSOLE_OPERATIONS: dict[tuple[str, str, str], Callable[[S3Call, WSGIApp], Respo
     ("GET", "object", "objectEncryption"): object_encryption,
     ("GET", "object", "objectStorageClass"): object_storage_class,
     ("DELETE", "object", "objectVersion"): delete_version,
+    ("PUT", "object", "objectExpiry"): put_expiry,
+    ("PUT", "bucket", "bucket"): create_bucket,
     ("PUT", "bucket", "publicLevel"): put_public_level,
     ("PUT", "bucket", "removalCheck"): check_removal,
 }

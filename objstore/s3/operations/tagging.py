@@ -12,7 +12,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info, store_text
 from objstore.s3.actions import amend
-from objstore.s3.call import VERSION_ID, S3Call
+from objstore.s3.call import VERSION_ID, S3Call, WriteGuard
 from objstore.s3.object_changes import change_object, head_object
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.errors import S3Error
@@ -41,13 +41,13 @@ def delete_object(call: S3Call) -> Response:
     return Response(HTTPStatus.NO_CONTENT, _version(_change_object(call, {})))
 
 
-def replace_object_tags(call: S3Call, wanted: Tags) -> Mapping[str, str]:
+def replace_object_tags(call: S3Call, wanted: Tags, condition: WriteGuard | None = None) -> Mapping[str, str]:
     """Replaces the object's tags and returns its previous headers. Raises S3Error."""
     amend(call.environ, tag_values(wanted.items()))
-    return _change_object(call, wanted)
+    return _change_object(call, wanted, condition)
 
 
-def _change_object(call: S3Call, wanted: Tags) -> Mapping[str, str]:
+def _change_object(call: S3Call, wanted: Tags, condition: WriteGuard | None = None) -> Mapping[str, str]:
     headers: Mapping[str, str] = head_object(call)
 
     def changes(found: Mapping[str, str]) -> Mapping[str, str]:
@@ -55,7 +55,7 @@ def _change_object(call: S3Call, wanted: Tags) -> Mapping[str, str]:
         headers = found  # A repeated attempt may change another version.
         return tags.stored(wanted, found)
 
-    response = change_object(call, headers, changes)
+    response = change_object(call, headers, changes, condition=condition)
     if not response.is_success:
         raise call.failure(response)
     response.discard()

@@ -47,7 +47,9 @@ def _existing_inline(call: IamCall, identity: IamIdentity) -> str:
 def _put(kind: str, call: IamCall) -> None:
     identity = call.identity(kind)
     document = call.identity_policy(_INLINE_CHARACTERS_MAX)
-    identity.inline[_inline_name(call, identity)] = document
+    name = _inline_name(call, identity)
+    call.check_unchanged(identity.inline.get(name, ""))
+    identity.inline[name] = document
     if sum(map(policy_size, identity.inline.values())) > _INLINE_CHARACTERS_MAX:
         why = f"The inline policies of {identity.name} would exceed {_INLINE_CHARACTERS_MAX} characters."
         raise QueryRefused("LimitExceeded", f"{why} Attach a managed policy instead.")

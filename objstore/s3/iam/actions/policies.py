@@ -111,6 +111,7 @@ def _delete(call: IamCall) -> None:
 
 def _create_version(call: IamCall) -> Fields:
     policy = _own_policy(call)
+    call.check_unchanged(policy.versions[policy.default].document)
     check_limit(policy.versions, _VERSIONS_MAX, "versions of a policy")
     policy.version_count += 1
     name = f"v{policy.version_count}"

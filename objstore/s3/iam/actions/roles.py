@@ -75,7 +75,9 @@ def _update_description(call: IamCall) -> Fields:
 
 
 def _update_trust(call: IamCall) -> None:
-    _set_trust(call, call.identity(ROLE), "PolicyDocument")
+    role = call.identity(ROLE)
+    call.check_unchanged(role.trust)
+    _set_trust(call, role, "PolicyDocument")
 
 
 def _set_trust(call: IamCall, role: IamIdentity, parameter: str) -> None:
