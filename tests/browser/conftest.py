@@ -8,6 +8,8 @@ import pytest
 
 from objstore.cluster.directory import STORAGE_KINDS
 from tests.clients.tools import browser, python_with
+from tests.s3.client import Client
+from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, until
 
 KEY = "key-of-the-owner"
@@ -99,3 +101,9 @@ def operator(cluster, person):
 def ask(cluster, user):
     """ask("PUT", "/container/object", b"…"): (status, headers, body), by another client of the same user."""
     return partial(cluster.request, user=user)
+
+
+@pytest.fixture
+def s3(cluster, user):
+    """An S3 client of the same user."""
+    return Client(cluster.address, Signer(user, KEY))

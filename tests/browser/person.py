@@ -5,7 +5,8 @@ from __future__ import annotations
 
 import itertools
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -35,6 +36,15 @@ const without = (label, node) => [...label.childNodes].filter((each) => each !==
 const labelOf = (node) => node.labels && node.labels[0] && without(node.labels[0], node);
 const nameOf = (node) => node.getAttribute("aria-label") || textOf(labelOf(node) || [node]);
 return [...inFront.querySelectorAll(arguments[0])].filter((node) => node.checkVisibility() && nameOf(node) === wanted);
+"""
+_HOLD = r"""
+const [wanted, ownFetch, { prototype }] = [new RegExp(arguments[0]), fetch, XMLHttpRequest], { open, send } = prototype;
+window.held = [];
+const turn = (text) => (wanted.test(text) ? new Promise((go) => held.push(go)) : Promise.resolve());
+fetch = (url, more) => turn(`${more?.method} ${url}`).then(() => ownFetch(url, more));
+prototype.open = function (method, url) { this.line = `${method} ${url}`; open.call(this, method, url); };
+prototype.send = function (body) { turn(`${this.line} ${body}`).then(() => send.call(this, body)); };
+window.release = () => ((fetch = ownFetch), Object.assign(prototype, { open, send }), held.forEach((go) => go()));
 """
 
 
@@ -151,7 +161,10 @@ class Person:
     # Eyes
 
     def sees(self, text: str) -> None:
-        self._waits(lambda: text in self.page(), f"{text!r} on the page")
+        def is_shown() -> None:
+            assert text in self.page()
+
+        self._does(is_shown, f"{text!r} on the page")  # A script fails while a redirect replaces the document.
 
     def sees_no(self, text: str) -> None:
         self._waits(lambda: text not in self.page(), f"{text!r} has gone")
@@ -185,6 +198,17 @@ class Person:
             "import(new URL(module, src)).then((found) => done(Object.assign(found[name], values)))"
         )
         self.driver.execute_async_script(script, module, name, values)
+
+    def holds(self, pattern: str) -> None:
+        """Delays the page's requests that match, as a slow network would. The text is "METHOD URL", and a form."""
+        self.runs(_HOLD, pattern)
+
+    @contextmanager
+    def before_the_held_request(self) -> Iterator[None]:
+        """Waits until a request is held, runs the block, and then sends the request."""
+        self._waits(lambda: self.runs("return held.length"), "a request is held")
+        yield
+        self.runs("release()")
 
     def runs(self, script: str, *arguments: Any) -> Any:
         return self.driver.execute_script(script, *arguments)

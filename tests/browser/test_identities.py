@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.s3.client import Client
 from tests.support.cluster import until
 from tests.support.iam import Result, allow, form, policy
 
@@ -221,3 +222,43 @@ def test_an_owner_gives_a_new_user_full_access_only_by_choosing_it(owner, cluste
     token = token_for(cluster, *shown_keys(owner))
     assert ask("PUT", "/any/o", b"", {"X-Auth-Token": token})[0] == 201
     assert owner.complaints() == []
+
+
+def test_a_new_user_gives_no_rights_to_a_cluster_user_of_that_name(owner, cluster, user, ask, iam):
+    namesake = user.replace("owner", "bob")
+    cluster.add_user(namesake, "k")
+    token = token_for(cluster, namesake, "k")
+    ask("PUT", "/private")
+    owner.follows("Users")
+    owner.presses("New user")
+    owner.types("Name", "bob")
+    owner.ticks("All buckets of the account, with full access")
+    owner.presses("Create")
+    owner.sees("is a user of the cluster's configuration")
+    assert ask("GET", "/private", b"", {"X-Auth-Token": token})[0] == 403
+    iam("GetUser", 404, UserName="bob")
+
+
+def test_a_key_is_deactivated_and_a_policy_and_a_role_are_deleted(owner, cluster, ask, iam):
+    ask("PUT", "/photos")
+    iam("CreateUser", UserName="ann")
+    iam("PutUserPolicy", UserName="ann", PolicyName="own", PolicyDocument=bucket_policy("photos"))
+    signer = iam("CreateAccessKey", UserName="ann").signer
+    trust = policy({"Effect": "Allow", "Principal": {"AWS": "other"}, "Action": "sts:AssumeRole"})
+    iam("CreateRole", RoleName="backup", AssumeRolePolicyDocument=trust)
+    iam("PutRolePolicy", RoleName="backup", PolicyName="own", PolicyDocument=bucket_policy("photos"))
+    s3 = Client(cluster.address, signer)
+    owner.follows("Users")
+    owner.presses("ann")
+    for action, status in (("Deactivate", 403), ("Activate", 200)):
+        owner.presses(f"{action} {signer.access}")
+        until(lambda status=status: s3.get("/photos").status == status, f"the key gets {status}")
+    owner.presses("Delete own")
+    owner.presses("Delete")
+    until(lambda: s3.get("/photos").code == "AccessDenied", "the policy has ended")
+    owner.goes_to("#/identities/roles")
+    owner.presses("Delete backup")
+    owner.types("Type or paste its name to confirm", "backup")
+    owner.presses("Delete")
+    owner.sees("No roles yet.")
+    iam("GetRole", 404, RoleName="backup")

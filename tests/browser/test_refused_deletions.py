@@ -2,18 +2,10 @@
 
 import pytest
 
-from tests.browser.conftest import KEY
-from tests.s3.client import Client
-from tests.s3.signing import Signer
 from tests.support.cluster import until
 from tests.support.iam import deny, policy
 
 pytestmark = pytest.mark.long
-
-
-@pytest.fixture
-def s3(cluster, user):
-    return Client(cluster.address, Signer(user, KEY, "us-east-1"))
 
 
 def delete(owner, name):

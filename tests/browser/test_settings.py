@@ -5,19 +5,12 @@ import json
 import pytest
 
 from tests.browser.conftest import KEY
-from tests.s3.client import Client
 from tests.s3.encryption import OURS, SSE, default, set_default
-from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, until
 
 pytestmark = pytest.mark.long
 LEVEL = "Access without a login"
 READ, LIST = "Anyone can download objects", "Anyone can list and download objects"
-
-
-@pytest.fixture
-def s3(cluster, user):
-    return Client(cluster.address, Signer(user, KEY))
 
 
 @pytest.fixture

@@ -1,5 +1,6 @@
 """Login with OpenID Connect in a browser: with a mock for the failures, and with Glewlwyd as a real provider."""
 
+import re
 from contextlib import contextmanager
 
 import pytest
@@ -85,7 +86,8 @@ def test_a_user_of_glewlwyd_logs_in_and_has_the_roles_permissions(person, cluste
         assert person.complaints() == []
     logs = cluster.logs() + cluster.output()
     assert f"role=arn:aws:iam::admin:role/{kind}" in logs
-    assert not [each for each in (SECRET, token[4:24], token[-30:], "eyJ") if each in logs]
+    assert not [each for each in (SECRET, token[4:24], token[-30:]) if each in logs]
+    assert not re.search(r"eyJ[\w-]{10,}\.eyJ", logs)  # Any random text can have the first letters of a JWT.
 
 
 def test_a_failed_login_names_its_cause(person, cluster):

@@ -13,17 +13,6 @@ from tests.support.cluster import until
 pytestmark = pytest.mark.long
 MINIMUM = "x-amz-transition-default-minimum-object-size"
 STALE = "Somebody else has changed this"
-HOLD = """
-const own = fetch;
-window.held = [];
-fetch = (url, more) => (url.includes(arguments[0]) ? new Promise((go) => held.push(go)) : Promise.resolve()).then(() => own(url, more));
-window.release = () => ((fetch = own), held.forEach((go) => go()));
-"""  # noqa: E501
-
-
-@pytest.fixture
-def s3(cluster, user):
-    return Client(cluster.address, Signer(user, KEY))
 
 
 @pytest.fixture
@@ -123,12 +112,11 @@ def test_cancel_stops_the_deletion_of_a_folder(owner, s3, bucket):
     owner.goes_to(f"#/in/{bucket}")
     owner.presses("Delete folder/")
     owner.types("Type or paste its name to confirm", "folder/")
-    owner.runs(HOLD, "bulk-delete")
+    owner.holds("bulk-delete")
     owner.presses("Delete")
-    until(lambda: owner.runs("return held.length"), "the first batch is under way")
-    owner.presses("Cancel")
-    owner.sees_no("Delete this folder?")
-    owner.runs("release()")
+    with owner.before_the_held_request():
+        owner.presses("Cancel")
+        owner.sees_no("Delete this folder?")
     owner.sees("100 objects deleted.")
     assert re.findall(r"<Key>folder/(\d+)", s3.get(f"/{bucket}").body.decode()) == ["100", "101", "102"]
 
@@ -149,10 +137,67 @@ def test_a_double_click_restores_once(owner, ask, s3, bucket):
     owner.goes_to(f"#/in/{bucket}")
     owner.presses("o")
     owner.sees("Earlier versions")
-    owner.runs(HOLD, "bucket-summary")
+    owner.holds("bucket-summary")
     for _ in range(2):
         owner.presses_first("Restore the version")
     assert owner.runs("return held.length") == 1
     owner.runs("release()")
     owner.sees_no("Earlier versions")
     assert s3.get(f"/{bucket}?versions").body.count(b"<Version>") == 3 and s3.get(f"/{bucket}/o").body == b"1"
+
+
+def test_a_bucket_that_was_shown_as_empty_keeps_what_has_arrived_since(owner, s3, bucket):
+    owner.reloads()
+    owner.presses(f"Delete {bucket}")
+    owner.sees("The bucket is empty.")
+    s3.put(f"/{bucket}/new", b"new")
+    owner.presses("Delete")
+    owner.sees("no longer empty")
+    assert s3.get(f"/{bucket}/new").body == b"new"
+
+
+@pytest.mark.parametrize("button", ["Delete o", "Delete the selection"])
+def test_a_deletion_that_promised_the_trash_is_refused_without_it(owner, ask, s3, bucket, button):
+    ask("POST", f"/{bucket}", headers={"X-Versions-Trash-Days": "7"})
+    owner.goes_to(f"#/in/{bucket}")
+    s3.put(f"/{bucket}/o", b"old")
+    owner.reloads()
+    owner.ticks("Select o")
+    owner.presses(button)
+    owner.sees("will be moved to the trash")
+    ask("POST", f"/{bucket}", headers={"X-Versions-Trash-Days": "0"})
+    s3.put(f"/{bucket}/o", b"only copy")
+    owner.presses("Delete")
+    owner.sees("so nothing was deleted")
+    assert s3.get(f"/{bucket}/o").body == b"only copy"
+
+
+def test_a_removed_right_also_ends_if_it_was_widened_meanwhile(operator, cluster):
+    name = f"admin:a-{operator.number}"
+    cluster.request("PUT", "/removed")
+    cluster.add_user(name, KEY, ".read:removed")
+    operator.follows("Users")
+    operator.types("Search by name or access key", name)
+    operator.presses(name)
+    operator.presses("Change permissions")
+    operator.types("Bucket 1", "")
+    assert cluster.objstore("user", "groups", cluster.directory.root, name, "--write", "removed")[0] == 0
+    operator.presses("Change")
+    operator.sees_no("Change permissions of")
+    s3 = Client(cluster.address, Signer(name, KEY))
+    until(lambda: s3.get("/removed").code == "AccessDenied", "the right has ended")
+
+
+def test_a_setting_is_not_reset_to_the_value_that_the_page_has_loaded(operator, cluster):
+    root, name = cluster.directory.root, "swift-constraints.max_meta_count"
+    operator.follows("Configuration")
+    operator.types("Search all settings", name)
+    operator.presses(name)
+    operator.sees("Change setting")
+    assert cluster.objstore("config", "set", root, f"{name}=91")[0] == 0
+    try:
+        operator.presses("Apply")
+        operator.sees(STALE)
+        assert cluster.objstore("config", "get", root, name)[1] == "91\n"
+    finally:
+        assert cluster.objstore("config", "unset", root, name)[0] == 0

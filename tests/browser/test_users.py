@@ -345,3 +345,46 @@ def test_an_iam_user_cannot_end_the_own_login(person, cluster, user):
     person.sees("You are logged in as this user.")
     assert iam("ListAccessKeys", UserName="ann").all("AccessKeyId") == [signer.access]
     assert iam("ListUserPolicies", UserName="ann").all("member") == ["all"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("dialog", ["group", "user"])
+def test_a_user_of_the_default_form_joins_a_group(operator, cluster, shown, dialog):
+    user, group, bucket = (f"{kind}-{operator.number}" for kind in ("a", "staff", "of-staff"))
+    for name in ("logs", bucket):
+        cluster.request("PUT", f"/{name}")
+    operator.follows("Users")
+    operator.presses("New user")
+    operator.types("Name", user)
+    operator.types("Bucket 1", "logs")
+    operator.presses("Create")
+    s3 = Client(cluster.address, Signer(*shown()[:2]))
+    operator.presses("Close")
+    operator.presses("Groups")
+    operator.sees("the groups of the account admin")
+    operator.presses("New group")
+    operator.types("Name", group)
+    operator.types("Bucket 1", bucket)
+    operator.presses("Create")
+    operator.sees("Add a user")
+
+    def opens_user():
+        operator.goes_to("#/identities")
+        operator.types("Search by name or access key", f"admin:{user}")
+        until(lambda: operator.names() == [f"admin:{user}"], "the user is listed once")
+        operator.presses(f"admin:{user}")
+
+    if dialog == "user":
+        opens_user()
+        operator.presses("Groups and policies")
+    operator.presses("Add a user" if dialog == "group" else "Add to a group")
+    operator.chooses_option(*(("User", user) if dialog == "group" else ("Group", group)))
+    operator.presses("Add")
+    until(lambda: s3.get(f"/{bucket}").status == s3.get("/logs").status == 200, "the user has both rights")
+    operator.goes_to("#/")
+    opens_user()
+    operator.sees(f"Through IAM, the user is in the group {group}.")
+    operator.presses("Groups and policies")
+    operator.presses(f"Remove {group}")
+    until(lambda: s3.get(f"/{bucket}").status == 403, "the group's right has ended")
+    assert operator.complaints() == []

@@ -25,6 +25,7 @@ READ_BY_PAGES = (
     "x-versions-trash-days",
     "x-objstore-at",
     "x-objstore-next-marker",
+    "x-objstore-made-private",
     "x-versions-location",
     "x-history-location",
     "x-static-large-object",

@@ -2,7 +2,7 @@
 
 import { resellerPrefix } from "./account_names.js";
 import { NEEDS_HTTPS, consoleTakesPasswords, loginSignature, proxyTakesPasswords } from "./credentials.js";
-import { CONSOLE, RequestError, fetchOk } from "./requests.js";
+import { CONSOLE, RequestError, fetchOk, orIfStatus } from "./requests.js";
 
 /**
  * A login session. The token is kept in sessionStorage, so it belongs to this tab and ends with it.
@@ -38,10 +38,10 @@ import { CONSOLE, RequestError, fetchOk } from "./requests.js";
 const SESSION = "objstore.session";
 const PAGE_ROWS = 1000;
 const META = "x-object-meta-";
-const KEPT = ["cache-control", "content-disposition", "content-encoding", "content-language", "expires", "x-robots-tag"];
 /** Matches a name with an empty segment, a dot segment or a control character. */
 const CHANGED_BY_GATEWAYS = /\/\/|\/\.\.?(\/|$)|\p{Cc}/u;
 const LINK_S = 3600;
+const TAG_ATTEMPTS = 5;
 /** Settles when no change of the user's own password is under way. @type {Promise<unknown>} */
 let renewal = Promise.resolve();
 
@@ -269,14 +269,6 @@ export class Account {
     }
 
     /**
-     * @param {string} name
-     * @param {boolean} keepsVersions whether versioning is enabled
-     */
-    async makeContainer(name, keepsVersions, policy = "") {
-        await this.ask("PUT", name, { headers: { ...(keepsVersions && { "X-Versions-Enabled": "true" }), ...(policy && { "X-Storage-Policy": policy }) } });
-    }
-
-    /**
      * Returns the storage policies that a new container can have, or none if the proxy does not publish them.
      *
      * @returns {Promise<{name: string, default?: boolean}[]>}
@@ -298,22 +290,6 @@ export class Account {
      */
     async change(container, headers) {
         return this.ask("POST", container, { headers: Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, wireText(value)])) });
-    }
-
-    /**
-     * Sets or clears an object's expiry, and preserves its other metadata.
-     *
-     * @param {string} container
-     * @param {string} name
-     * @param {number} [seconds] from now, or 0 for never
-     */
-    async expire(container, name, seconds = 0) {
-        const path = `${container}/${name}`;
-        const known = (await this.ask("HEAD", path)).headers;
-        // A POST replaces all metadata, so send the existing headers again.
-        const kept = [...known].filter(([header]) => header.startsWith(META) || KEPT.includes(header));
-        const when = /** @type {Record<string, string>} */ (seconds ? { "X-Delete-After": String(seconds) } : {});
-        await this.ask("POST", path, { headers: { ...Object.fromEntries(kept), ...when } });
     }
 
     /**
@@ -429,12 +405,24 @@ export class Account {
     }
 
     /**
+     * Replaces the tags, and starts again if another client has changed them since they were read.
+     *
      * @param {string} container
      * @param {string} name as for tags()
-     * @param {Record<string, string>} tags the complete new set of tags
+     * @param {(current: Record<string, string>) => Record<string, string>} change returns the complete new set
      */
-    async replaceTags(container, name, tags) {
-        await this.ask("POST", container, { query: { "tags-of": name }, body: JSON.stringify(tags) });
+    async changeTags(container, name, change) {
+        const query = { "tags-of": name };
+        for (let attempt = 1; ; attempt++) {
+            const current = await this.ask("GET", container, { query });
+            const [headers, body] = [{ "If-Match": current.headers.get("etag") ?? "" }, JSON.stringify(change(await current.json()))];
+            if (await this.ask("POST", container, { query, headers, body }).catch(orIfStatus(412, null))) {
+                return;
+            }
+            if (attempt === TAG_ATTEMPTS) {
+                throw new RequestError("Other clients keep changing these tags. Try again.", 412);
+            }
+        }
     }
 
     /**
@@ -484,7 +472,7 @@ export class Account {
      */
     async restore(container, version) {
         const asNew = /** @type {Record<string, string>} */ ((await this.summary(container)).is_versioned ? { restore: "" } : {});
-        await this.ask("PUT", `${container}/${version.name}`, { query: { "version-id": version.version_id, ...asNew } });
+        return this.ask("PUT", `${container}/${version.name}`, { query: { "version-id": version.version_id, ...asNew } });
     }
 
     /** @param {string} container */

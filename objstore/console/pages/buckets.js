@@ -5,9 +5,11 @@ import { aws, isS3Name, objstore, quoted } from "./commands.js";
 import { commandNote, confirmRemoval, openForm, unlessEntered } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
 import { addressOf } from "./objects.js";
-import { Removal, removeBucket } from "./removal.js";
-import { orIfForbidden } from "./requests.js";
+import { segmentsContainer } from "./pieces.js";
+import { Removal, checkRemoval, removeBucket } from "./removal.js";
+import { RequestError, orIfForbidden, orIfStatus } from "./requests.js";
 import { RowList } from "./row_list.js";
+import { s3Request } from "./s3.js";
 import { checkField } from "./settings/fields.js";
 import { lockFields } from "./settings/object_lock.js";
 import { countText, dateText, sizeText } from "./text.js";
@@ -103,12 +105,17 @@ export function bucketsView(account) {
             isStoppable: true,
             async run(say, signal) {
                 try {
-                    await removeBucket(account, row.name, bypass.isOn(), new Removal(say, signal, "item"));
+                    await (first ? removeBucket(account, row.name, bypass.isOn(), new Removal(say, signal, "item")) : removeEmptyBucket(account, row.name));
                 } catch (error) {
                     void list.load({ isSame: true }); // The bucket may have lost objects.
                     throw error;
                 }
                 list.drop(row);
+                // The deletion is refused while that container has segments, which other objects may use.
+                const segments = segmentsContainer(row.name);
+                if (await account.ask("DELETE", segments).catch(() => null)) {
+                    list.rows.filter((each) => each.name === segments && !each.account).forEach((each) => list.drop(each));
+                }
             },
         });
     }
@@ -119,6 +126,19 @@ export function bucketsView(account) {
         title: "Buckets",
         node: element("div", { class: "view" }, element("div", { class: "bar" }, element("h1", {}, "Buckets")), element("div", { class: "bar tools" }, search.node, add), note, list.node),
     };
+}
+
+/**
+ * Deletes a bucket that was shown as empty, and none of the objects that have arrived since.
+ *
+ * @param {import("./account.js").Account} account
+ * @param {string} name
+ */
+async function removeEmptyBucket(account, name) {
+    await checkRemoval(account, name, { bucket: true });
+    await account.ask("DELETE", name).catch(async (error) => {
+        throw error.status === 409 && (await account.allVersions(name)).length > 0 ? new RequestError("The bucket is no longer empty, so nothing was deleted.", 409) : error;
+    });
 }
 
 /**
@@ -167,17 +187,33 @@ function openNewBucket(account, created) {
             if (name().includes("/")) {
                 throw new Error("A bucket name cannot contain a slash.");
             }
-            if (await account.head(name())) {
-                throw new Error("A bucket with this name already exists.");
-            }
-            await account.makeContainer(name(), versions.checked, policy.value);
+            await createBucket(account, name(), policy.value);
             try {
-                await (lock.isOn() && lock.save(account, name()));
+                await (lock.isOn() ? lock.save(account, name()) : versions.checked && account.change(name(), { "X-Versions-Enabled": "true" }));
             } catch (error) {
-                throw new Error(`The bucket was created without object lock, which you can enable in its Settings. ${/** @type {Error} */ (error).message}`);
+                throw new Error(`The bucket was created without ${lock.isOn() ? "object lock" : "versioning"}, which you can enable in its Settings. ${/** @type {Error} */ (error).message}`);
             } finally {
                 await created();
             }
         },
     });
+}
+
+/**
+ * Creates a bucket as S3 does, which claims its name in the whole cluster and applies the defaults for new buckets. Only
+ * the Swift API accepts other names.
+ *
+ * @param {import("./account.js").Account} account
+ * @param {string} name
+ * @param {string} policy "" for the default
+ */
+async function createBucket(account, name, policy) {
+    const headers = /** @type {Record<string, string>} */ (policy ? { "X-Storage-Policy": policy } : {});
+    if (await account.head(name)) {
+        throw new Error("A bucket with this name already exists.");
+    }
+    // A proxy without the S3 filter takes the request for a change of a missing container.
+    if (!(isS3Name(name) && (await s3Request(account, "PUT", name, "bucket", { headers }).catch(orIfStatus(404, null))))) {
+        await account.ask("PUT", name, { headers });
+    }
 }

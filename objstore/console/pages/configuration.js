@@ -6,6 +6,7 @@ import { commandNote, commandText, openDialog, openForm, unlessEntered } from ".
 import { announce, element, icon, nameOf, searchField } from "./dom.js";
 import { RowList } from "./row_list.js";
 import { choiceField } from "./settings/fields.js";
+import { staleError } from "./stale.js";
 
 /**
  * @typedef {{version: number, author: string, time: number}} Change
@@ -115,7 +116,15 @@ export function configurationView(administration) {
             content: [...about, node, hint, command.node],
             action: "Apply",
             whyDisabled: () => (command.update(), isSecret ? unlessEntered(input.value, "the secret") : ""),
-            run: (say) => send(say, "settings", { values: Object.fromEntries(parts.map(({ name }) => [name, input.value])) }),
+            async run(say) {
+                listing = null;
+                const current = (await listed()).settings.filter(({ name }) => parts.some((part) => part.name === name));
+                if (valueOf(current) !== valueOf(parts)) {
+                    await redraw();
+                    throw staleError();
+                }
+                await send(say, "settings", { values: Object.fromEntries(parts.map(({ name }) => [name, input.value])) });
+            },
         });
     }
 
@@ -165,8 +174,10 @@ export function configurationView(administration) {
             openDialog("Not all nodes have applied the change", ...lines);
         }
         listing = null;
-        await Promise.all([list.node.isConnected ? list.load({ isSame: true }) : fillCommon(), compare()]);
+        await redraw();
     }
+
+    const redraw = () => Promise.all([list.node.isConnected ? list.load({ isSame: true }) : fillCommon(), compare()]);
 
     async function compare() {
         /** @type {{differences: Difference[], silent: {name: string, problem: string}[]}} */

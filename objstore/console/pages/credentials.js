@@ -32,6 +32,10 @@ export function proxyTakesPasswords(info) {
  * @returns {Promise<string>}
  */
 export async function loginSignature(secret, challenge) {
-    const { sha256 } = await import(new URL("js-sha256/sha256.min.mjs", import.meta.url).href);
-    return sha256.hmac(secret, `objstore console login\n${challenge}`);
+    return (await loadSha256()).hmac(secret, `objstore console login\n${challenge}`);
+}
+
+/** Returns the bundled SHA-256, which is loaded when it is first needed. */
+export async function loadSha256() {
+    return (await import(new URL("js-sha256/sha256.min.mjs", import.meta.url).href)).sha256;
 }

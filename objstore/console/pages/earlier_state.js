@@ -7,10 +7,12 @@ import { downloadObject } from "./downloads.js";
 import { nextRows, openRestore, plannedSteps } from "./restores.js";
 import { RowList } from "./row_list.js";
 import { keyOf } from "./selection.js";
-import { dateText, sizeText } from "./text.js";
+import { countText, dateText, sizeText } from "./text.js";
 
 /** @typedef {import("./account.js").Account} Account */
 /** @typedef {import("./account.js").ObjectRow & {version_id: string}} EarlierRow */
+
+const DAY_S = 86400;
 
 /** @type {Map<string, string>} The chosen time of each bucket, which stays while the user changes folders. */
 const chosenTimes = new Map();
@@ -80,16 +82,70 @@ export function earlierState(account, container, folder, { filter, addressOf, ch
  * @param {string} at in Unix seconds
  * @param {() => void} restored
  */
-function restoreState(account, container, folder, at, restored) {
+async function restoreState(account, container, folder, at, restored) {
+    const [{ trash_days: days }, now] = await Promise.all([account.summary(container), nextRows(account, container, { at: "now", prefix: folder, limit: "0" }, "")]);
+    // An object whose version has left the trash cannot be distinguished from a new one.
+    const isComplete = !days || Number(at) >= Number(now.at) - days * DAY_S;
+    const warning = isComplete ? null : element("p", { class: "doubtful" }, `The trash keeps versions for ${countText(days, "day")}, so that state may be incomplete, and nothing is deleted.`);
     const command = (/** @type {string} */ time) => objstore(account, "restore", `s3://${container}/${folder}`, "--to", time);
     const shown = (/** @type {string} */ time) => dateText(new Date(Number(time) * 1000).toISOString(), { hasSeconds: true });
     openRestore(account, container, folder, {
         title: "Restore this state?",
-        subject: element("p", {}, nameOf(`${container}/${folder}`, "whole"), ` as of ${shown(at)}`),
+        subject: element("div", {}, element("p", {}, nameOf(`${container}/${folder}`, "whole"), ` as of ${shown(at)}`), warning),
         note: "The current objects are kept as versions. Permanently deleted versions cannot be restored, and an object that has lost its version of that time counts as new.",
         command: command(at),
-        plan: plannedSteps(account, container, { at, changes: "", prefix: folder }),
+        plan: stepsTo(account, container, { at, prefix: folder }, isComplete),
         undo: (began) => [element("p", {}, `To undo it, restore the state as of ${shown(began)}.`), commandText(command(began))],
         restored,
     });
+}
+
+/**
+ * Yields the steps to a state, as `objstore restore` plans them. The cluster checks the segments of the versions that
+ * the steps restore. Each other object of that state that has lost a segment gets a step that fails.
+ *
+ * @param {Account} account
+ * @param {string} container
+ * @param {{at: string, prefix: string}} state
+ * @param {boolean} mayDelete
+ * @returns {AsyncGenerator<import("./restores.js").Step[]>}
+ */
+async function* stepsTo(account, container, state, mayDelete) {
+    const restored = new Set();
+    for await (const steps of plannedSteps(account, container, { ...state, changes: "" })) {
+        steps.forEach(({ name }) => restored.add(name));
+        yield steps.filter(({ action }) => mayDelete || action !== "delete");
+    }
+    for await (const rows of plannedSteps(account, container, { ...state, changes: "all" })) {
+        yield []; // The caller can end the search after each page.
+        for (const row of rows.filter((each) => each.slo_etag && !("s3_etag" in each) && !restored.has(each.name))) {
+            yield (await lacksSegment(account, container, row)) ? [{ ...row, action: "missing" }] : [];
+        }
+    }
+}
+
+/**
+ * Reads a byte of each segment through the manifest, which needs no permission for the segments' container.
+ *
+ * @param {Account} account
+ * @param {string} container
+ * @param {EarlierRow} row
+ */
+async function lacksSegment(account, container, { name, version_id: version }) {
+    try {
+        const manifest = await account.ask("GET", `${container}/${name}`, { query: { "version-id": version, "multipart-manifest": "get" } });
+        let start = 0;
+        for (const { bytes, range, data } of await manifest.json()) {
+            await (await account.read(container, name, { version, headers: { Range: `bytes=${start}-${start}` } })).blob();
+            const [first, last] = range?.split("-").map(Number) ?? [0, (bytes ?? atob(data).length) - 1];
+            start += last - first + 1;
+        }
+        return false;
+    } catch (error) {
+        const { status } = /** @type {import("./requests.js").RequestError} */ (error);
+        if (![403, 404, 409].includes(status)) {
+            throw error;
+        }
+        return status === 409;
+    }
 }

@@ -57,6 +57,7 @@ export function logsView(administration) {
     let cursors = null;
     let until = "";
     let earliest = "";
+    let hasGap = false;
     /** Identifies the current search. The response to an earlier one is dropped. */
     let generation = 0;
     let wake = () => {};
@@ -103,6 +104,7 @@ export function logsView(administration) {
 
     /** @param {LogPage} page */
     function show(page) {
+        hasGap = page.has_gap || (hasGap && cursors !== null);
         if (cursors === null) {
             list.replaceChildren();
             region.scrollTop = 0;
@@ -118,6 +120,7 @@ export function logsView(administration) {
         const isFull = list.children.length === LINES_MAX;
         const texts = Object.entries(page.problems).map(([name, problem]) => `The logs of ${name} are not included: ${problem}`);
         texts.push(...(earliest && !isFull ? [`The search has reached ${dateText(earliest, { hasSeconds: true })}.`] : []));
+        texts.push(...(hasGap ? ["Some lines may be missing, because their file was deleted before it was read."] : []));
         texts.push(...(list.children.length === 0 ? ["No line matches."] : []));
         earliest = isFull ? [earliest, timeOf(list.children[LINES_MAX - 1])].sort()[1] : earliest;
         earlier.hidden = !earliest;

@@ -9,6 +9,7 @@ import { downloadObject } from "./downloads.js";
 import { openVersion, pairs, previewOf } from "./preview.js";
 import { qrPicture } from "./qr_code.js";
 import { orIfForbidden } from "./requests.js";
+import { MADE_PRIVATE, isMadePrivate } from "./restores.js";
 import { s3Request } from "./s3.js";
 import { encryptionOf } from "./settings/encryption.js";
 import { textIn } from "./settings/fields.js";
@@ -77,6 +78,14 @@ export function openObject(account, container, row, may, { remove, changed }) {
         changed();
     }
 
+    /** @param {Response} response */
+    function restored(response) {
+        versionsChanged();
+        if (isMadePrivate(response)) {
+            openDialog("Restored", element("p", {}, nameOf(row.name, "whole")), element("p", { class: "wrong" }, `${MADE_PRIVATE}.`));
+        }
+    }
+
     /** Shows the lock of the current version, if the user may read it. */
     async function showLock() {
         const found = may.lock ? await lockOf(account, container, row).catch(orIfForbidden(null)) : null;
@@ -94,7 +103,7 @@ export function openObject(account, container, row, may, { remove, changed }) {
         const buttons = element(
             "span",
             { class: "version-actions" },
-            version.is_latest || isMarker ? null : button("Restore", () => account.restore(container, version).then(versionsChanged)),
+            version.is_latest || isMarker ? null : button("Restore", () => account.restore(container, version).then(restored)),
             may.lock && !isMarker ? button("Lock", () => openLock(account, container, version, () => void attempt(showLock))) : null,
             isMarker ? null : iconButton("preview", `Preview ${name}`, () => openVersion(account, container, version)),
             isMarker ? null : iconButton("download", `Download ${name}`, () => attempt(() => downloadObject(account, container, version, false, version.version_id))),
@@ -151,7 +160,11 @@ function openExpiry(account, container, name) {
         content: [element("p", {}, nameOf(name, "whole")), element("label", {}, "Delete the object", when), command.node],
         action: "Save",
         whyDisabled: () => (command.update(), ""),
-        run: () => account.expire(container, name, Number(when.value)),
+        async run() {
+            if (!(await s3Request(account, "PUT", container, "objectExpiry", { key: name, body: when.value })).xml) {
+                throw new Error("This proxy has no S3 filter. Use the command.");
+            }
+        },
     });
 }
 
@@ -178,6 +191,8 @@ function openShare(account, container, name) {
 
     async function make() {
         command.update();
+        link.value = "";
+        code.replaceChildren();
         try {
             link.value = await account.sharedLink(container, name, Number(lifetime.value));
             code.replaceChildren(qrPicture(link.value, "The link as a QR code") ?? "");

@@ -5,13 +5,13 @@ import { shownName } from "./account_names.js";
 import { badgesOf, moveText } from "./badges.js";
 import { aws, objstore } from "./commands.js";
 import { deletedList, deletedObjects } from "./deleted_objects.js";
-import { commandNote, confirmRemoval, openForm, unlessEntered } from "./dialogs.js";
+import { commandNote, openForm, unlessEntered } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, revealButton, searchField } from "./dom.js";
 import { downloadArchive, downloadObject } from "./downloads.js";
 import { earlierState } from "./earlier_state.js";
 import { openObject } from "./object_dialog.js";
-import { Removal, checkRemoval, removalEffect, removeBelow, removeInBatches, removeObjects } from "./removal.js";
-import { orIfForbidden } from "./requests.js";
+import { Removal, checkRemoval, confirmObjectRemoval, removeBelow, removeInBatches, removeObjects } from "./removal.js";
+import { orIfStatus } from "./requests.js";
 import { RowList } from "./row_list.js";
 import { orIfAbsent, s3Request } from "./s3.js";
 import { Selection, keyOf } from "./selection.js";
@@ -188,10 +188,9 @@ export function objectsView(account, uploads, container, folder) {
 
     /** @param {ObjectRow} row */
     async function removeObject(row) {
-        confirmRemoval({
+        await confirmObjectRemoval(account, container, "The object", {
             title: "Delete this object?",
             name: row.name,
-            explanation: await removalEffect(account, container, "The object"),
             holdsSomething: false,
             command: [...aws(account, container, "s3", "rm", `s3://${container}/${row.name}`), ...objstore(account, "rm", `s3://${container}/${row.name}`)],
             async run() {
@@ -203,10 +202,9 @@ export function objectsView(account, uploads, container, folder) {
 
     /** @param {FolderRow} row */
     async function removeFolder(row) {
-        confirmRemoval({
+        await confirmObjectRemoval(account, container, "All objects in the folder", {
             title: "Delete this folder?",
             name: row.subdir,
-            explanation: await removalEffect(account, container, "All objects in the folder"),
             holdsSomething: true,
             command: [...aws(account, container, "s3", "rm", "--recursive", `s3://${container}/${row.subdir}`), ...objstore(account, "rm", "-r", `s3://${container}/${row.subdir}`)],
             isStoppable: true,
@@ -222,11 +220,10 @@ export function objectsView(account, uploads, container, folder) {
         const { rows } = selection;
         const [objects, folders] = [rows.filter((row) => "name" in row), rows.filter((row) => "subdir" in row)];
         const counts = [...(objects.length > 0 ? [countText(objects.length, "object")] : []), ...(folders.length > 0 ? [countText(folders.length, "folder")] : [])];
-        confirmRemoval({
+        await confirmObjectRemoval(account, container, `These items${folders.length > 0 ? " and all objects in the folders" : ""}`, {
             title: `Delete ${counts.join(" and ")}?`,
             name: "delete",
             shown: rows.map((row) => keyOf(row).slice(folder.length)).join("\n"),
-            explanation: await removalEffect(account, container, `These items${folders.length > 0 ? " and all objects in the folders" : ""}`),
             holdsSomething: rows.length > 1 || folders.length > 0,
             prompt: "Type “delete” to confirm",
             isStoppable: true,
@@ -364,11 +361,9 @@ function openNewFolder(account, container, parent) {
             if (names().some((name) => name === "." || name === "..")) {
                 throw new Error("A folder cannot be named “.” or “..”.");
             }
-            const path = `${container}/${key()}`;
             // An existing object of this name may have content, which must not be replaced.
-            if (!(await account.head(path).catch(orIfForbidden(null)))) {
-                await account.ask("PUT", path, { body: new Blob([], { type: "application/x-directory" }) });
-            }
+            const marker = { body: new Blob([], { type: "application/x-directory" }), headers: { "If-None-Match": "*" } };
+            await account.ask("PUT", `${container}/${key()}`, marker).catch(orIfStatus(412, null));
             location.hash = addressOf(account, container, key());
         },
     });

@@ -11,7 +11,7 @@ const ENDING = "_segments";
 const CONTAINER_NAME_MAX = 256;
 
 /** @param {string} container */
-function containerOf(container) {
+export function segmentsContainer(container) {
     return container.slice(0, CONTAINER_NAME_MAX - ENDING.length) + ENDING;
 }
 
@@ -31,7 +31,7 @@ export async function ownPieces(account, container, name) {
     }
     const response = await account.ask("GET", path, { query: { "multipart-manifest": "get" } });
     const pieces = /** @type {{name?: string}[]} */ (await response.json());
-    const own = `/${containerOf(container)}/${name}/objstore/`;
+    const own = `/${segmentsContainer(container)}/${name}/objstore/`;
     // Anyone who may write the object can have written its manifest. Longer paths belong to other objects.
     const isOwn = (/** @type {string} */ each) => each.startsWith(own) && each.slice(own.length).split("/").length === 2;
     return pieces.flatMap((piece) => (piece.name && isOwn(piece.name) ? [piece.name.slice(1)] : []));

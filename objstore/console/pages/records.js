@@ -4,10 +4,11 @@ import { shownName } from "./account_names.js";
 import { administrationView } from "./administration.js";
 import { openDialog } from "./dialogs.js";
 import { element, nameOf, searchField } from "./dom.js";
+import { countText } from "./text.js";
 
 /**
  * @typedef {Record<string, string | number> & {time: string, duration_us: number}} RequestRecord
- * @typedef {{records: RequestRecord[], cursors: Record<string, string>, problems: Record<string, string>, is_audited: boolean}} RecordPage
+ * @typedef {{records: RequestRecord[], cursors: Record<string, string>, problems: Record<string, string>, is_audited: boolean, missed: number}} RecordPage
  */
 
 const ROWS_MAX = 200;
@@ -27,6 +28,7 @@ export function recordsView(administration) {
     const notes = element("div", { class: "notes" });
     /** Identifies the current search. The responses to earlier ones are dropped. */
     let generation = 0;
+    let skipped = 0;
 
     function restart() {
         void poll((generation += 1), null);
@@ -61,9 +63,11 @@ export function recordsView(administration) {
         if (isNew) {
             rows.replaceChildren();
         }
+        skipped = (isNew ? 0 : skipped) + page.missed;
         rows.prepend(...page.records.slice(-ROWS_MAX).reverse().map((record) => recordRow({ ...record, account: shownName(administration.session, String(record.account ?? "")) })));
         [...rows.children].slice(ROWS_MAX).forEach((row) => row.remove());
         const texts = Object.entries(page.problems).map(([node, problem]) => `The requests of ${node} are not included: ${problem}`);
+        texts.push(...(skipped > 0 ? [`Skipped, because they arrived too quickly: ${countText(skipped, "record")}.`] : []));
         texts.push(...(rows.children.length === 0 ? ["No record matches."] : []), ...(page.is_audited ? [] : [UNAUDITED]));
         notes.replaceChildren(...texts.map((text) => element("p", {}, text)));
     }

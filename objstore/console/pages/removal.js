@@ -1,5 +1,6 @@
 // Deletion of objects, large objects with their segments, folders, and containers with all their content.
 
+import { confirmRemoval } from "./dialogs.js";
 import { RequestError, meaningOf, pause } from "./requests.js";
 import { s3Request } from "./s3.js";
 import { countText } from "./text.js";
@@ -40,13 +41,36 @@ export class Removal {
 }
 
 /**
+ * Asks for confirmation of a deletion of objects, and runs it only while the effect is the one that the question states.
+ *
+ * @param {Account} account
+ * @param {string} bucket
+ * @param {string} subject as for removalEffect()
+ * @param {Omit<Parameters<typeof confirmRemoval>[0], "explanation">} options
+ */
+export async function confirmObjectRemoval(account, bucket, subject, options) {
+    const explanation = await removalEffect(account, bucket, subject);
+    confirmRemoval({
+        ...options,
+        explanation,
+        async run(say, signal) {
+            if ((await removalEffect(account, bucket, subject)) !== explanation) {
+                throw new Error("The bucket's trash or versioning may have changed, so nothing was deleted. Close this dialog, and delete again.");
+            }
+            signal.throwIfAborted();
+            await options.run(say, signal);
+        },
+    });
+}
+
+/**
  * Says whether a deletion can be undone. It reads the bucket's settings anew, because they may have changed.
  *
  * @param {Account} account
  * @param {string} bucket
  * @param {string} subject such as "The object"
  */
-export async function removalEffect(account, bucket, subject) {
+async function removalEffect(account, bucket, subject) {
     const summary = await account.summary(bucket).catch(() => null);
     if (!summary) {
         return `The bucket's settings could not be read. ${subject} will be permanently deleted, unless the bucket has a trash or keeps versions.`;

@@ -82,8 +82,8 @@ export function targetsView({ session }) {
         async function save(name) {
             const changes = changedFields(opened, wanted());
             if (changes.accounts) {
-                const current = (await request("")).find((each) => each.name === name);
-                changes.accounts = mergedSet(opened.accounts, changes.accounts, current?.accounts ?? []);
+                const current = (await request("")).find((each) => each.name === name)?.accounts ?? [];
+                Object.assign(changes, { accounts: mergedSet(opened.accounts, changes.accounts, current), if_accounts: current });
             }
             await change("set", { name, ...changes });
         }

@@ -41,20 +41,24 @@ export async function withRetries(act, isWanted) {
 }
 
 /**
- * Returns an error handler that yields `value` if permission was denied, and rethrows any other error.
+ * Returns an error handler that yields `value` for a response with this status, and rethrows any other error.
  *
  * @template T
+ * @param {number} status
  * @param {T} value
  * @returns {(error: unknown) => T}
  */
-export function orIfForbidden(value) {
+export function orIfStatus(status, value) {
     return (error) => {
-        if (error instanceof RequestError && error.status === 403) {
+        if (error instanceof RequestError && error.status === status) {
             return value;
         }
         throw error;
     };
 }
+
+/** @template T @param {T} value */
+export const orIfForbidden = (value) => orIfStatus(403, value);
 
 /** @param {number} duration in milliseconds */
 export function pause(duration) {

@@ -7,11 +7,18 @@ import { countText } from "./text.js";
 
 /** @typedef {import("./account.js").Account} Account */
 /** @typedef {import("./account.js").VersionRow & {action: keyof typeof ACTIONS, latest: string}} Step */
+/** @typedef {{changed: string[], madePrivate: string[], failures: string[]}} Outcomes names, and for failures also the reasons */
 
-const ACTIONS = { undelete: "Bring back", revert: "Revert", delete: "Delete" };
+const ACTIONS = { undelete: "Bring back", revert: "Revert", delete: "Delete", missing: "Cannot repair" };
+/** The statuses that concern one object. Any other failure interrupts the restore. */
+const REFUSALS = [403, 404, 409, 413];
+export const MADE_PRIVATE = "Private now, because the bucket's settings or your permissions refuse the earlier ACL";
 const STEPS_MAX = 100000;
 const STEPS_SHOWN = 10;
 const CONCURRENCY = 4;
+
+/** @param {Response} response that of a restore */
+export const isMadePrivate = (response) => response.headers.has("x-objstore-made-private");
 
 /**
  * Returns the next rows of a listing with a time, which are empty only at its end, and the time as the proxy has it.
@@ -68,8 +75,8 @@ export async function* plannedSteps(account, container, query) {
 export function openRestore(account, container, folder, { title, subject, note, command, plan, undo, restored }) {
     /** @type {Step[]} */
     const steps = [];
-    /** @type {string[]} */
-    const leftOut = [];
+    /** @type {Outcomes} */
+    const outcomes = { changed: [], madePrivate: [], failures: [] };
     let [isPlanned, began] = [false, ""];
     const shown = element("div", {}, element("p", {}, "Planning …"));
     const dialog = openForm({
@@ -81,14 +88,13 @@ export function openRestore(account, container, folder, { title, subject, note, 
         async run(say) {
             began ||= undo ? (await nextRows(account, container, { at: "now", prefix: folder, limit: "0" }, "")).at : "";
             const isSuspended = !undo && !(await account.summary(container)).is_versioned;
-            await execute(steps, (step) => (isSuspended ? revive : apply)(account, container, step), leftOut, () => dialog.open, say);
+            await execute(steps, (step) => (isSuspended ? revive : apply)(account, container, step), outcomes, () => dialog.open, say);
             restored?.();
-            const changed = `Left out, because a client has changed them since the plan was made: ${leftOut.slice(0, STEPS_SHOWN).join(", ")} (${countText(leftOut.length, "object")}).`;
-            const notes = [...(leftOut.length > 0 ? [element("p", { class: "wrong" }, changed)] : []), ...(undo?.(began) ?? [])];
+            const notes = [...outcomeNotes(outcomes), ...(undo?.(began) ?? [])];
             if (steps.length > 0) {
                 openDialog("The restore was stopped", element("p", {}, `Not made: ${countText(steps.length, "change")}.`), ...notes);
             } else if (notes.length > 0) {
-                openDialog("Restored", ...notes);
+                openDialog(outcomes.changed.length + outcomes.failures.length > 0 ? "The restore is incomplete" : "Restored", ...notes);
             }
         },
     });
@@ -116,46 +122,69 @@ export function openRestore(account, container, folder, { title, subject, note, 
 }
 
 /**
+ * Returns what the user must be told about the objects that were not simply restored.
+ *
+ * @param {Outcomes} outcomes
+ */
+function outcomeNotes({ changed, madePrivate, failures }) {
+    const listed = (/** @type {string[]} */ names) => `${names.slice(0, STEPS_SHOWN).join(", ")} (${countText(names.length, "object")})`;
+    const texts = [
+        ...(failures.length > 0 ? [`Not restored: ${countText(failures.length, "object")}.`, ...failures.slice(0, STEPS_SHOWN)] : []),
+        changed.length > 0 ? `Left out, because a client has changed them since the plan was made: ${listed(changed)}.` : "",
+        madePrivate.length > 0 ? `${MADE_PRIVATE}: ${listed(madePrivate)}.` : "",
+    ];
+    return texts.filter(Boolean).map((text) => element("p", { class: "wrong" }, text));
+}
+
+/**
  * Executes steps and removes each from their list when it is done, so that another attempt continues with the others.
+ * The refusal of one object does not stop the others.
  *
  * @param {Step[]} steps
- * @param {(step: Step) => Promise<boolean>} act returns false if a client has changed the object since the plan
- * @param {string[]} leftOut receives the names of those objects
+ * @param {(step: Step) => Promise<Response>} act
+ * @param {Outcomes} outcomes
  * @param {() => boolean} isWanted
  * @param {(text: string) => void} say
  */
-async function execute(steps, act, leftOut, isWanted, say) {
+async function execute(steps, act, outcomes, isWanted, say) {
+    /** @param {Step} step */
+    async function run(step) {
+        try {
+            if (isMadePrivate(await act(step))) {
+                outcomes.madePrivate.push(step.name);
+            }
+        } catch (error) {
+            const { status, message } = /** @type {RequestError} */ (error);
+            if (status === 412) {
+                outcomes.changed.push(step.name);
+            } else if (REFUSALS.includes(status)) {
+                outcomes.failures.push(`${step.name}: ${message}`);
+            } else {
+                throw error;
+            }
+        }
+    }
+
     while (steps.length > 0 && isWanted()) {
         say(`${countText(steps.length, "change")} left …`);
         const batch = steps.splice(-CONCURRENCY);
-        const running = batch.map(async (step) => (await act(step)) || leftOut.push(step.name));
+        const running = batch.map(run);
         const results = await Promise.allSettled(running);
         steps.push(...batch.filter((_, index) => results[index].status === "rejected"));
         await Promise.all(running);
     }
 }
 
-/** Executes a step on the condition that its key is unchanged. @type {(account: Account, container: string, step: Step) => Promise<boolean>} */
-function apply(account, container, { action, name, version_id: id, latest }) {
+/** Executes a step on the condition that its key is unchanged. @type {(account: Account, container: string, step: Step) => Promise<Response>} */
+async function apply(account, container, { action, name, version_id: id, latest }) {
+    if (action === "missing") {
+        throw new RequestError("It cannot be read, because segments are missing or changed.", 409);
+    }
     const query = { "if-latest": latest, ...(action !== "delete" && { "version-id": id, restore: "" }) };
-    return isApplied(account.ask(action === "delete" ? "DELETE" : "PUT", `${container}/${name}`, { query }));
+    return account.ask(action === "delete" ? "DELETE" : "PUT", `${container}/${name}`, { query });
 }
 
 /** Brings back a deleted object while versioning is suspended, when the proxy refuses `if-latest`. @type {typeof apply} */
 function revive(account, container, { name, version_id: id }) {
-    const options = { query: { "version-id": id }, headers: { "If-None-Match": "*" } };
-    return isApplied(account.ask("PUT", `${container}/${name}`, options));
-}
-
-/** Returns false if the condition of a request has failed. @param {Promise<unknown>} request */
-async function isApplied(request) {
-    try {
-        await request;
-        return true;
-    } catch (error) {
-        if (error instanceof RequestError && error.status === 412) {
-            return false;
-        }
-        throw error;
-    }
+    return account.ask("PUT", `${container}/${name}`, { query: { "version-id": id }, headers: { "If-None-Match": "*" } });
 }

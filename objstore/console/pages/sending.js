@@ -3,13 +3,13 @@
 
 import { ownPieces } from "./pieces.js";
 import { removeNames } from "./removal.js";
-import { RequestError, meaningOf, orIfForbidden, withRetries } from "./requests.js";
+import { RequestError, meaningOf, orIfForbidden, orIfStatus, withRetries } from "./requests.js";
 import { escaped, tag } from "./s3.js";
 
 const MIB = 1024 * 1024;
 const PARTS_MAX = 1000;
 const PART_BYTES_MAX = 5120 * MIB;
-const RESUMABLE = [401, 408, 429, 498, 499];
+const RESUMABLE = [401, 408, 412, 429, 498, 499];
 
 /** `whole` is the largest file that is sent without parts. This is an object so that tests can lower the sizes. */
 export const SIZES = { whole: 1024 * MIB, piece: 256 * MIB };
@@ -56,32 +56,34 @@ export class Sending {
      */
     async run(replaces) {
         const path = `${this.container}/${this.name}`;
-        // A user who may write but not read cannot find out whether the object exists.
+        // This only saves the transfer. The condition of the write decides, also for a user who may not read.
         if (!replaces && (await this.#withRetries(() => this.account.head(path).catch(orIfForbidden(null))))) {
             return false;
         }
-        const old = replaces ? await ownPieces(this.account, this.container, this.name) : [];
-        if (this.file.size <= SIZES.whole) {
-            await this.#putWhole();
-        } else {
-            await this.#putParts().catch((/** @type {RequestError} */ error) => {
-                // After a failure of the network or the cluster, the parts stay for the next attempt.
-                if (this.#isStopped || (error.status >= 400 && error.status < 500 && !RESUMABLE.includes(error.status))) {
-                    this.#discardParts();
-                }
-                throw error;
-            });
+        const old = replaces ? await ownPieces(this.account, this.container, this.name).catch(orIfForbidden([])) : [];
+        const condition = /** @type {Record<string, string>} */ (replaces ? {} : { "If-None-Match": "*" });
+        try {
+            await (this.file.size <= SIZES.whole ? this.#putWhole(condition) : this.#putParts(condition));
+        } catch (error) {
+            // After a failure of the network, the cluster or the condition, the parts stay for the next attempt.
+            const { status } = /** @type {RequestError} */ (error);
+            if (this.#isStopped || (status >= 400 && status < 500 && !RESUMABLE.includes(status))) {
+                this.#discardParts();
+            }
+            return orIfStatus(412, false)(error);
         }
         // The file is stored even if the old segments are protected.
         await removeNames(this.account, old).catch(orIfForbidden(null));
         return true;
     }
 
-    #putWhole() {
-        return this.#send("PUT", this.account.urlOf(`${this.container}/${this.name}`), { data: this.file, before: 0 });
+    /** @param {Record<string, string>} condition */
+    #putWhole(condition) {
+        return this.#send("PUT", this.account.urlOf(`${this.container}/${this.name}`), { data: this.file, before: 0, headers: condition });
     }
 
-    async #putParts() {
+    /** @param {Record<string, string>} condition */
+    async #putParts(condition) {
         const { size, type } = this.file;
         const each = Math.min(Math.max(SIZES.piece, Math.ceil(size / PARTS_MAX)), PART_BYTES_MAX);
         const headers = { "Content-Type": type || "application/octet-stream" };
@@ -90,7 +92,7 @@ export class Sending {
         this.#uploadId = textIn(created.responseXML, "UploadId");
         if (!this.#uploadId) {
             // A proxy without the S3 filter has taken the request for an empty change of the container.
-            await this.#putWhole();
+            await this.#putWhole(condition);
             return;
         }
         const stored = await this.#storedParts();
@@ -103,7 +105,7 @@ export class Sending {
             this.progress(start + data.size);
             parts += tag("Part", tag("PartNumber", String(number)) + tag("ETag", escaped(etag ?? "")));
         }
-        await this.#send("POST", this.#urlOf("POST"), { data: tag("CompleteMultipartUpload", parts) });
+        await this.#send("POST", this.#urlOf("POST"), { data: tag("CompleteMultipartUpload", parts), headers: condition });
         this.#uploadId = "";
     }
 
@@ -158,7 +160,8 @@ export class Sending {
             }
             const message = textIn(error, "Message");
             // A slow completion begins its response with 200, and then has its error in the body.
-            throw new RequestError(status === 0 ? "The connection was lost." : meaningOf(status, message), status === 200 ? 503 : status);
+            const late = textIn(error, "Code") === "PreconditionFailed" ? 412 : 503;
+            throw new RequestError(status === 0 ? "The connection was lost." : meaningOf(status, message), status === 200 ? late : status);
         });
     }
 

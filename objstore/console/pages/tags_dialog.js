@@ -84,9 +84,7 @@ export async function openTags(account, container, name = "", changed = () => {}
             if (new Set(wanted.map(([key]) => key)).size < wanted.length) {
                 throw new Error("Two tags have the same key.");
             }
-            const current = await account.tags(container, name);
-            const merged = mergedMap(new Map(Object.entries(before)), new Map(wanted), new Map(Object.entries(current)));
-            await account.replaceTags(container, name, Object.fromEntries(merged));
+            await account.changeTags(container, name, (current) => Object.fromEntries(mergedMap(new Map(Object.entries(before)), new Map(wanted), new Map(Object.entries(current)))));
             changed();
         },
     });

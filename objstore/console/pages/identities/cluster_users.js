@@ -7,9 +7,11 @@ import { resellerPrefix } from "../account_names.js";
 import { commandNote, confirmRemoval, openDialog, openForm, openSecrets, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { RequestError } from "../requests.js";
-import { mergedSet } from "../stale.js";
+import { mergedMap, mergedSet } from "../stale.js";
 import { countText, dateText } from "../text.js";
 import { grantFields, grantGroups, grantsIn, grantsProblem, isGrant } from "./bucket_rights.js";
+import { IAM_NAME, Iam } from "./iam.js";
+import { openIdentity } from "./identity.js";
 
 /**
  * @typedef {{id: string, user: string, name: string, until: string | null, is_valid: boolean, is_default: boolean, is_chosen: boolean}} AccessKey
@@ -58,8 +60,36 @@ const normalized = (groups) => [...groups.filter((group) => !isGrant(group)), ..
  * @param {Administration} administration
  * @param {string} user as account:user, or only the account
  */
-export function accountOf(administration, user) {
+function accountOf(administration, user) {
     return new Account(administration.session, () => {}).other(resellerPrefix(administration.session) + user.split(":")[0]);
+}
+
+/**
+ * Returns the IAM client of an account.
+ *
+ * @param {Administration} administration
+ * @param {string} account
+ * @param {{user: string}[]} [users] the cluster's users, who can then get groups and policies through it
+ */
+export function iamOf(administration, account, users = []) {
+    const names = users.filter(({ user }) => user.startsWith(`${account}:`)).map(({ user }) => user.slice(account.length + 1));
+    return new Iam(accountOf(administration, account), names.filter((name) => IAM_NAME.test(name)));
+}
+
+/**
+ * Returns a sentence about the rights that a cluster's user has through IAM, or "".
+ *
+ * @param {Iam} iam
+ * @param {string} UserName
+ */
+async function iamRightsText(iam, UserName) {
+    const [groups, ...policies] = await Promise.all(["ListGroupsForUser", "ListAttachedUserPolicies", "ListUserPolicies"].map((action) => iam.list(action, { UserName })));
+    const names = policies.flat().map((each) => each.PolicyName ?? each.text);
+    const parts = [
+        ...(groups.length > 0 ? [`is in the group${groups.length > 1 ? "s" : ""} ${groups.map((each) => each.GroupName).join(", ")}`] : []),
+        ...(names.length > 0 ? [`has the ${names.length > 1 ? "policies" : "policy"} ${names.join(", ")}`] : []),
+    ];
+    return parts.length > 0 ? `Through IAM, the user ${parts.join(", and ")}.` : "";
 }
 
 /**
@@ -139,9 +169,16 @@ export async function openUser(administration, user, changed) {
     const path = `users/${encodeURIComponent(user)}`;
     const items = element("ul", { class: "versions" }, passwordItem(), ...keys.map(keyItem));
     const button = (/** @type {string} */ text, /** @type {() => void} */ click) => element("button", { type: "button", click }, text);
-    const footer = element("footer", {}, button("Change permissions", changeRights), button("New password", newKey), button("New access key", newAccessKey), button("Access", access));
+    const iam = iamOf(administration, user.split(":")[0], [{ user }]);
+    const [iamName] = iam.clusterUsers;
+    const ofIam = element("p", {});
+    const groupsButton = iamName ? button("Groups and policies", () => (dialog.close(), openIdentity(iam, "User", iamName).addEventListener("close", changed))) : null;
+    if (iamName) {
+        void iamRightsText(iam, iamName).catch((error) => `The rights through IAM are unknown. ${error.message}`).then((text) => (ofIam.textContent = text));
+    }
+    const footer = element("footer", {}, button("Change permissions", changeRights), groupsButton, button("New password", newKey), button("New access key", newAccessKey), button("Access", access));
     const heading = element("h3", {}, "Credentials");
-    const dialog = openDialog("User", element("p", {}, nameOf(user, "whole")), element("p", {}, rightsText(groups)), heading, items, footer);
+    const dialog = openDialog("User", element("p", {}, nameOf(user, "whole")), element("p", {}, rightsText(groups)), ofIam, heading, items, footer);
 
     function passwordItem() {
         const detail = hasPassword ? `For the console and Swift, and for S3 with ${user} as the access key` : "Disabled";
@@ -213,8 +250,10 @@ export async function openUser(administration, user, changed) {
             whyDisabled: () => (command.update(), rights.problem() || unlessChanged(String(rights.groups().sort()) !== String([...opened].sort()))),
             async run() {
                 await rights.check();
-                const current = normalized((await currentUser(administration, user)).groups);
-                showMissedNodes(await administration.ask("PUT", path, { groups: mergedSet(opened, rights.groups(), current) }));
+                const { groups: current } = await currentUser(administration, user);
+                const others = mergedSet(opened, rights.groups(), current).filter((group) => !isGrant(group));
+                const grants = mergedMap(grantsIn(opened), grantsIn(rights.groups()), grantsIn(current));
+                showMissedNodes(await administration.ask("PUT", path, { groups: [...others, ...grantGroups(grants)], if_groups: current }));
                 changed();
             },
         });

@@ -2,18 +2,25 @@
 // `aws iam` (s3/iam/endpoint.py), so validation, permissions and errors are those of that API.
 
 import { quoted } from "../commands.js";
-import { S3Error, xmlRequest } from "../s3.js";
+import { S3Error, orIfAbsent, xmlRequest } from "../s3.js";
 
 /**
  * @typedef {"User" | "Group" | "Role"} Kind
  * @typedef {Record<string, string>} Fields the text of an element's children, by name
  */
 
+export const IAM_NAME = /^[\w+=.@-]{1,64}$/;
+
 /** Every request can throw S3Error. */
 export class Iam {
-    /** @param {import("../account.js").Account} account */
-    constructor(account) {
+    /**
+     * @param {import("../account.js").Account} account
+     * @param {string[]} [clusterUsers] the names of the account's users in the cluster's configuration. IAM keeps the
+     *     groups and policies of each in a user of the same name, which is created when it is first needed.
+     */
+    constructor(account, clusterUsers = []) {
         this.account = account;
+        this.clusterUsers = clusterUsers;
     }
 
     /**
@@ -24,6 +31,9 @@ export class Iam {
      * @param {string} [name] the element; by default, the whole result
      */
     async call(action, parameters, name = `${action}Result`) {
+        if (/^(AddUserToGroup|AttachUserPolicy|PutUserPolicy)$/.test(action) && this.clusterUsers.includes(parameters.UserName)) {
+            await this.#send("CreateUser", { UserName: parameters.UserName }).catch(orIfAbsent("EntityAlreadyExists"));
+        }
         return fieldsOf((await this.#send(action, parameters))?.querySelector(name));
     }
 
@@ -37,7 +47,8 @@ export class Iam {
         /** @type {Fields[]} */
         const found = [];
         for (let from = {}; ;) {
-            const result = (await this.#send(action, { ...parameters, ...from, MaxItems: "1000" }))?.querySelector(`${action}Result`);
+            const page = this.#send(action, { ...parameters, ...from, MaxItems: "1000" });
+            const result = (await (this.clusterUsers.includes(parameters.UserName) ? page.catch(orIfAbsent("NoSuchEntity")) : page))?.querySelector(`${action}Result`);
             found.push(...[...(result?.querySelectorAll(":scope > * > member") ?? [])].map(fieldsOf));
             const { Marker } = fieldsOf(result);
             if (!Marker) {

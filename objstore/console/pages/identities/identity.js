@@ -47,7 +47,7 @@ export function openNewIdentity(iam, kind, changed) {
     if (kind === "Role") {
         openEditor({
             title: "New role",
-            text: TRUST,
+            example: TRUST,
             label: "Trust policy",
             note: "This example trusts the account's owners, and its users who have the permission sts:AssumeRole.",
             command: (name) => command(name, "--assume-role-policy-document", "file://trust.json"),
@@ -79,8 +79,10 @@ export function openNewIdentity(iam, kind, changed) {
 export function openIdentity(iam, kind, name) {
     const reload = () => parts.forEach((part) => void part.load());
     const parts = sectionsOf(iam, kind, name, reload).map(sectionView);
-    openDialog(kind, element("p", {}, nameOf(name, "whole")), ...parts.map((part) => part.node)).classList.add("wide");
+    const dialog = openDialog(kind, element("p", {}, nameOf(name, "whole")), ...parts.map((part) => part.node));
+    dialog.classList.add("wide");
     reload();
+    return dialog;
 }
 
 /**

@@ -4,13 +4,14 @@
 import { commandNote, openForm, openSecrets, unlessEntered } from "../dialogs.js";
 import { element } from "../dom.js";
 import { grantFields, grantGroups, grantPolicy, grantsProblem, policyProblem } from "./bucket_rights.js";
-import { accountOf, groupWords, showCredentials } from "./cluster_users.js";
-import { Iam } from "./iam.js";
+import { groupWords, iamOf, showCredentials } from "./cluster_users.js";
+import { IAM_NAME } from "./iam.js";
 import { GRANTS, openIdentity } from "./identity.js";
 import { nameField } from "./policies.js";
 
 /**
  * @typedef {import("../administration.js").Administration} Administration
+ * @typedef {import("./iam.js").Iam} Iam
  * @typedef {import("./bucket_rights.js").Grants} Grants
  * @typedef {{text: string, groups?: string[], isIam?: boolean}} Access
  *     `groups` are those of a user in the cluster's configuration, and `isIam` says that an IAM user can have the access.
@@ -26,7 +27,6 @@ const ACCESS = {
     administrator: { text: "Administrator of all accounts and the cluster", groups: [".admin", ".reseller_admin"] },
 };
 const FULL_ACCESS = "arn:aws:iam::aws:policy/AmazonS3FullAccess";
-const IAM_NAME = /^[\w+=.@-]{1,64}$/;
 
 /**
  * @param {object} options
@@ -49,7 +49,7 @@ export function openNewUser({ iam, hasIam, administration, accounts }, changed) 
     const typedAccount = () => (accounts && name.value.match(/^([^:]*):/)?.[1].trim()) ?? null;
     const account = () => typedAccount() ?? accountField.value.trim();
     const user = () => (accounts ? name.value.replace(/^[^:]*:/, "") : name.value).trim();
-    const client = () => (account() === iam.account.shortName ? iam : new Iam(accountOf(administration, account())));
+    const client = () => (account() === iam.account.shortName ? iam : iamOf(administration, account()));
     const buckets = grantFields(new Map(), () => client().account);
     const grants = () => (access() === "buckets" ? buckets.grants() : new Map());
     const groups = () => [...(ACCESS[access()].groups ?? []), ...grantGroups(grants())];
@@ -100,7 +100,7 @@ export function openNewUser({ iam, hasIam, administration, accounts }, changed) 
  * @param {string} own
  * @param {string[] | null} accounts
  */
-function defaultAccount(own, accounts) {
+export function defaultAccount(own, accounts) {
     return own === "cluster" && accounts?.includes("admin") ? "admin" : own;
 }
 
@@ -130,15 +130,20 @@ async function createInCluster(administration, user, groups) {
  */
 async function createInIam(iam, UserName, access, grants) {
     await iam.call("CreateUser", { UserName });
-    let made;
+    // The key comes first. It is refused for the name of a cluster's user, to whom the policies would apply.
+    const made = await iam.call("CreateAccessKey", { UserName }, "AccessKey").catch(async (error) => {
+        const isUndone = await iam.call("DeleteUser", { UserName }).then(() => true, () => false);
+        throw new Error(`${isUndone ? "The user was not created." : "The user was created without rights or an access key."} ${error.message}`);
+    });
+    let keys;
     try {
         await (access === "buckets" && iam.call("PutUserPolicy", { UserName, PolicyName: GRANTS, PolicyDocument: grantPolicy(grants) }));
         await (access === "full" && iam.call("AttachUserPolicy", { UserName, PolicyArn: FULL_ACCESS }));
-        made = await iam.call("CreateAccessKey", { UserName }, "AccessKey");
     } catch (error) {
-        throw new Error(`The user was created, but its rights or its access key are missing. ${/** @type {Error} */ (error).message}`);
+        throw new Error(`The user was created, but without its rights. ${/** @type {Error} */ (error).message}`);
+    } finally {
+        keys = openSecrets(`Keys of ${UserName}`, { "Access key": made.AccessKeyId, "Secret key": made.SecretAccessKey });
     }
-    const keys = openSecrets(`Keys of ${UserName}`, { "Access key": made.AccessKeyId, "Secret key": made.SecretAccessKey });
     // The dialog also closes when the user leaves the page.
     const { hash } = location;
     keys.addEventListener("close", () => access === "policies" && location.hash === hash && openIdentity(iam, "User", UserName));

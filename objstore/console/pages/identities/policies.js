@@ -1,15 +1,17 @@
 // The editor of IAM's policy documents, and the actions on managed policies. The server validates every document.
 
+import { loadSha256 } from "../credentials.js";
 import { commandNote, confirmRemoval, openDialog, openForm, unlessChanged, unlessEntered } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { CONSOLE, fetchOk } from "../requests.js";
-import { checkUnchanged } from "../stale.js";
+import { S3Error } from "../s3.js";
+import { staleError } from "../stale.js";
 import { withRepair } from "./iam.js";
 
 /** @typedef {import("./iam.js").Iam} Iam */
 
 const VERSIONS_MAX = 5;
-export const EXAMPLE = policyText({
+const EXAMPLE = policyText({
     Effect: "Allow",
     Action: ["s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:DeleteObject"],
     Resource: ["arn:aws:s3:::BUCKET", "arn:aws:s3:::BUCKET/*"],
@@ -21,7 +23,7 @@ export function policyText(statement) {
 }
 
 /** Decodes a policy in a response. One that was stored as one line is indented. @param {string} encoded */
-export function decoded(encoded) {
+function decoded(encoded) {
     const text = decodeURIComponent(encoded).trim().replaceAll("\r\n", "\n");
     return text.includes("\n") ? text : JSON.stringify(JSON.parse(text), null, 2);
 }
@@ -35,14 +37,16 @@ export function nameField() {
  * @param {object} options
  * @param {string} options.title
  * @param {string} [options.name] without one, the form asks for the name of a new entry
- * @param {string} options.text
- * @param {() => Promise<string>} [options.read] returns the stored text of an existing entry, which must still be `text`
+ * @param {string} [options.stored] the document of an existing entry, as a response carries it
+ * @param {string} [options.example] the first text of a new entry
  * @param {string} [options.label]
  * @param {string} [options.note]
  * @param {(name: string) => string} options.command
- * @param {(name: string, text: string) => Promise<void>} options.save
+ * @param {(name: string, text: string, IfSha256: string) => Promise<void>} options.save the last is the parameter with
+ *     which the server replaces only the stored document
  */
-export function openEditor({ title, name, text, read, label = "Policy", note = "", command, save }) {
+export function openEditor({ title, name, stored = "", example = EXAMPLE, label = "Policy", note = "", command, save }) {
+    const text = stored ? decoded(stored) : example;
     const field = nameField();
     const editor = textArea(text);
     const wanted = () => name ?? field.value.trim();
@@ -58,9 +62,11 @@ export function openEditor({ title, name, text, read, label = "Policy", note = "
                 throw new Error("Replace BUCKET with the name of a bucket.");
             }
             await checkActions(editor.value, text);
-            checkUnchanged(text, read ? await read() : text);
             // trim() also removes the byte order mark of a pasted file.
-            await save(wanted(), editor.value.trim());
+            await save(wanted(), editor.value.trim(), (await loadSha256())(stored)).catch((error) => {
+                const isStale = error instanceof S3Error && error.code === "ConcurrentModification";
+                throw !isStale ? error : stored ? staleError() : new Error("A policy with this name already exists.");
+            });
         },
     });
     dialog.classList.add("wide");
@@ -108,7 +114,6 @@ export const isBuiltIn = (arn) => arn.startsWith("arn:aws:iam::aws:");
 export function openNewPolicy(iam, changed) {
     openEditor({
         title: "New policy",
-        text: EXAMPLE,
         command: (name) => iam.command("create-policy", "--policy-name", name, "--policy-document", "file://policy.json"),
         save: (PolicyName, PolicyDocument) => iam.call("CreatePolicy", { PolicyName, PolicyDocument }).then(changed),
     });
@@ -122,14 +127,10 @@ export function openNewPolicy(iam, changed) {
  * @param {() => void} changed
  */
 export async function openPolicy(iam, PolicyArn, changed) {
-    async function read() {
-        const { DefaultVersionId: VersionId } = await iam.call("GetPolicy", { PolicyArn }, "Policy");
-        return decoded((await iam.call("GetPolicyVersion", { PolicyArn, VersionId }, "PolicyVersion")).Document);
-    }
-
-    const [name, text] = [PolicyArn.slice(PolicyArn.lastIndexOf("/") + 1), await read()];
+    const { DefaultVersionId: VersionId, PolicyName: name } = await iam.call("GetPolicy", { PolicyArn }, "Policy");
+    const { Document: stored } = await iam.call("GetPolicyVersion", { PolicyArn, VersionId }, "PolicyVersion");
     if (isBuiltIn(PolicyArn)) {
-        const shown = textArea(text);
+        const shown = textArea(decoded(stored));
         shown.readOnly = true;
         openDialog("Built-in policy", element("p", {}, nameOf(name, "whole")), element("label", {}, "Policy", shown)).classList.add("wide");
         return;
@@ -145,12 +146,11 @@ export async function openPolicy(iam, PolicyArn, changed) {
     openEditor({
         title: "Policy",
         name,
-        text,
-        read,
+        stored,
         note: `Saving creates a new version. If the policy has ${VERSIONS_MAX} versions, the oldest is deleted.`,
         command: () => iam.command("create-policy-version", "--policy-arn", PolicyArn, "--policy-document", "file://policy.json", "--set-as-default"),
-        async save(_, PolicyDocument) {
-            await withRepair(() => iam.call("CreatePolicyVersion", { PolicyArn, PolicyDocument, SetAsDefault: "true" }), "LimitExceeded", dropOldest);
+        async save(_, PolicyDocument, IfSha256) {
+            await withRepair(() => iam.call("CreatePolicyVersion", { PolicyArn, PolicyDocument, IfSha256, SetAsDefault: "true" }), "LimitExceeded", dropOldest);
             changed();
         },
     });

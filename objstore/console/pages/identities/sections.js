@@ -3,7 +3,7 @@
 import { openForm, openSecrets } from "../dialogs.js";
 import { element } from "../dom.js";
 import { dateText } from "../text.js";
-import { EXAMPLE, decoded, isBuiltIn, openEditor, openPolicy } from "./policies.js";
+import { isBuiltIn, openEditor, openPolicy } from "./policies.js";
 
 /**
  * @typedef {import("./iam.js").Iam} Iam
@@ -61,7 +61,7 @@ function accessKeys(iam, UserName) {
         openSecrets(`Access key of ${UserName}`, { "Access key": made.AccessKeyId, "Secret key": made.SecretAccessKey });
     }
 
-    return { title: "Access keys", items: async () => (await iam.list("ListAccessKeys", { UserName })).map(item), buttons: { "New access key": create } };
+    return { title: iam.clusterUsers.includes(UserName) ? "IAM access keys" : "Access keys", items: async () => (await iam.list("ListAccessKeys", { UserName })).map(item), buttons: iam.clusterUsers.includes(UserName) ? {} : { "New access key": create } };
 }
 
 /**
@@ -81,7 +81,8 @@ function memberships(iam, kind, name, changed) {
 
     async function add() {
         const [all, present] = await Promise.all([names(`List${other}s`), names(listing, own)]);
-        const options = all.filter((each) => !present.includes(each)).map((each) => [each, each]);
+        const more = kind === "Group" ? iam.clusterUsers.filter((each) => !all.some((known) => known.toLowerCase() === each.toLowerCase())) : [];
+        const options = [...all, ...more].sort().filter((each) => !present.includes(each)).map((each) => [each, each]);
         openChoice(label, other, options, "Add", (chosen) => iam.call("AddUserToGroup", pair(chosen)).then(changed));
     }
 
@@ -98,16 +99,14 @@ function memberships(iam, kind, name, changed) {
 function trust(iam, RoleName, changed) {
     async function items() {
         const role = await iam.call("GetRole", { RoleName }, "Role");
-        const read = async () => decoded((await iam.call("GetRole", { RoleName }, "Role")).AssumeRolePolicyDocument);
         const edit = async () =>
             openEditor({
                 title: "Trust policy",
                 name: RoleName,
-                text: await read(),
-                read,
+                stored: (await iam.call("GetRole", { RoleName }, "Role")).AssumeRolePolicyDocument,
                 note: "Saving ends the role's console sessions from single sign-on.",
                 command: () => iam.command("update-assume-role-policy", "--role-name", RoleName, "--policy-document", "file://trust.json"),
-                save: (_, PolicyDocument) => iam.call("UpdateAssumeRolePolicy", { RoleName, PolicyDocument }).then(changed),
+                save: (_, PolicyDocument, IfSha256) => iam.call("UpdateAssumeRolePolicy", { RoleName, PolicyDocument, IfSha256 }).then(changed),
             });
         return [{ name: "Trust policy", detail: role.Arn, buttons: { Edit: edit } }];
     }
@@ -159,20 +158,12 @@ function inlinePolicies(iam, kind, name, changed) {
 
     /** @param {string} [existing] */
     async function edit(existing) {
-        const read = async () => (existing ? decoded((await iam.call(`Get${kind}Policy`, { ...own, PolicyName: existing })).PolicyDocument) : EXAMPLE);
         openEditor({
             title: existing ? "Inline policy" : "New inline policy",
             name: existing,
-            text: await read(),
-            read,
+            stored: existing && (await iam.call(`Get${kind}Policy`, { ...own, PolicyName: existing })).PolicyDocument,
             command: (policy) => iam.command(`put-${lower}-policy`, `--${lower}-name`, name, "--policy-name", policy, "--policy-document", "file://policy.json"),
-            async save(PolicyName, PolicyDocument) {
-                if (!existing && (await names()).some((each) => each.toLowerCase() === PolicyName.toLowerCase())) {
-                    throw new Error(`The ${lower} already has an inline policy with this name.`);
-                }
-                await iam.call(`Put${kind}Policy`, { ...own, PolicyName, PolicyDocument });
-                changed();
-            },
+            save: (PolicyName, PolicyDocument, IfSha256) => iam.call(`Put${kind}Policy`, { ...own, PolicyName, PolicyDocument, IfSha256 }).then(changed),
         });
     }
 

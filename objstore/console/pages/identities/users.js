@@ -6,11 +6,11 @@ import { RequestError, orIfForbidden } from "../requests.js";
 import { RowList } from "../row_list.js";
 import { S3Error } from "../s3.js";
 import { countText } from "../text.js";
-import { accountOf, clusterUsers, openUser, removeUser, shortRights } from "./cluster_users.js";
-import { Iam } from "./iam.js";
+import { clusterUsers, iamOf, openUser, removeUser, shortRights } from "./cluster_users.js";
 import { openIdentity, removeIdentity } from "./identity.js";
 import { openNewUser } from "./new_user.js";
 
+/** @typedef {import("./iam.js").Iam} Iam */
 /** @typedef {{name: string, keys: string[] | null, hasPassword?: boolean, rights: string, open: () => void, remove?: () => unknown}} ListedUser */
 
 /** The most accounts whose IAM users are listed without a search for their account, because each costs a request. */
@@ -45,7 +45,7 @@ export function userList(iam, administration) {
             }
             const listed = await (all ??= load().catch((error) => ((all = null), Promise.reject(error))));
             const wanted = search.input.value.trim();
-            const rows = [...listed, ...(await ofSearchedAccount(wanted))].sort(byName);
+            const rows = withoutNamesakes([...listed, ...(await ofSearchedAccount(wanted))]).sort(byName);
             const found = rows.filter(({ name, keys }) => name.toLowerCase().includes(wanted.toLowerCase()) || keys?.includes(wanted));
             return found.length > 0 || !wanted ? found : holdersOf(wanted, listed);
         },
@@ -86,7 +86,7 @@ export function userList(iam, administration) {
         const own = iam.account.shortName;
         const accounts = [...new Set([own, ...users.map(({ user }) => user.split(":")[0])])];
         const asked = accounts.length > ACCOUNTS_MAX ? [own] : accounts;
-        const results = await Promise.allSettled(asked.map((name) => iamUsers(name === own ? iam : new Iam(accountOf(administration, name)), `${name}:`)));
+        const results = await Promise.allSettled(asked.map((name) => iamUsers(name === own ? iam : iamOf(administration, name), `${name}:`)));
         const missing = accounts.length - results.filter(({ status }) => status === "fulfilled").length;
         unlisted = new Map(accounts.slice(asked.length).map((name) => [name, null]));
         const advice = unlisted.size > 0 ? " To see those of one account, search for its name followed by a colon." : "";
@@ -113,7 +113,7 @@ export function userList(iam, administration) {
         if (administration.report?.has_users) {
             /** @type {{users: {account: string, user: string, access_keys: string[]}[]}} */
             const { users } = await administration.ask("GET", "iam-users");
-            return users.filter((each) => each.access_keys.includes(key)).map(({ account, user }) => iamUser(new Iam(accountOf(administration, account)), `${account}:`, user));
+            return users.filter((each) => each.access_keys.includes(key)).map(({ account, user }) => iamUser(iamOf(administration, account), `${account}:`, user));
         }
         for (const row of listed) {
             if (search.input.value.trim() !== key) {
@@ -137,7 +137,7 @@ export function userList(iam, administration) {
         if (user === undefined || !unlisted.has(name)) {
             return [];
         }
-        const rows = unlisted.get(name) ?? iamUsers(new Iam(accountOf(administration, name)), `${name}:`);
+        const rows = unlisted.get(name) ?? iamUsers(iamOf(administration, name), `${name}:`);
         unlisted.set(name, rows);
         return rows.catch((error) => (unlisted.set(name, null), Promise.reject(error)));
     }
@@ -171,6 +171,20 @@ export function userList(iam, administration) {
     return [element("div", { class: "bar tools" }, search.node, add), note, list.node];
 }
 
+/**
+ * Folds each IAM user that holds the groups and policies of a cluster's user into the row of that user.
+ *
+ * @param {ListedUser[]} rows
+ */
+function withoutNamesakes(rows) {
+    const namesOf = (/** @type {boolean} */ isIam) => new Set(rows.filter(({ keys }) => (keys === null) === isIam).map(({ name }) => name.toLowerCase()));
+    const [ofIam, ofCluster] = [namesOf(true), namesOf(false)];
+    return rows.flatMap((row) => {
+        const name = row.name.toLowerCase();
+        return !(ofIam.has(name) && ofCluster.has(name)) ? [row] : row.keys ? [{ ...row, rights: `${row.rights.replace(" only", "")}, IAM policies` }] : [];
+    });
+}
+
 /** @param {ListedUser} one @param {ListedUser} other */
 function byName(one, other) {
     return one.name < other.name ? -1 : Number(one.name > other.name);
@@ -188,7 +202,7 @@ function cells({ name, keys, hasPassword, rights, open, remove }) {
 }
 
 /** Returns null if the user is no cluster administrator, or the console administers no cluster. @param {unknown} error */
-function orIfRefused(error) {
+export function orIfRefused(error) {
     if (error instanceof RequestError && [401, 403, 404, 501].includes(error.status)) {
         return null;
     }

@@ -4,6 +4,7 @@ import { textOf } from "../account.js";
 import { quoted } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
+import { segmentsContainer } from "../pieces.js";
 import { mergedSet } from "../stale.js";
 
 /** Splits the text of an ACL. @param {string} text */
@@ -30,10 +31,12 @@ export async function storedHeaders(account, bucket) {
  * @param {HTMLElement[]} options.fields
  * @param {() => Record<string, string>} options.wanted returns the values of the fields by header name
  * @param {() => string[]} [options.commands] returns equivalent commands, which are shown before that of `swift`
- * @param {string[]} [options.lists] the headers whose values are lists, of which the user changes single entries
+ * @param {string[]} [options.lists] the headers whose values are lists, of which the user changes single entries.
+ *     As `objstore share` does, the form also changes them in the container with the segments of large files.
+ * @param {() => string} [options.problem] returns why the values cannot be saved, or ""
  * @param {(response: Response) => void} options.saved
  */
-export function openHeaderForm(account, bucket, { title, fields, wanted, commands = () => [], lists = [], saved }) {
+export function openHeaderForm(account, bucket, { title, fields, wanted, commands = () => [], lists = [], problem = () => "", saved }) {
     const before = wanted();
     const changes = () => Object.entries(wanted()).filter(([name, value]) => value !== before[name]);
     const command = commandNote(async () => {
@@ -44,11 +47,20 @@ export function openHeaderForm(account, bucket, { title, fields, wanted, command
         title,
         content: [element("p", {}, nameOf(bucket, "whole")), ...fields, command.node],
         action: "Save",
-        whyDisabled: () => (command.update(), unlessChanged(changes().length > 0)),
+        whyDisabled: () => (command.update(), unlessChanged(changes().length > 0) || problem()),
         async run() {
-            const current = await storedHeaders(account, bucket);
-            const merged = changes().map(([name, value]) => [name, lists.includes(name) ? mergedSet(entriesOf(before[name]), entriesOf(value), entriesOf(current(name))).join(",") : value]);
-            saved(await account.change(bucket, Object.fromEntries(merged)));
+            const response = await apply(bucket);
+            if (lists.length > 0 && (await account.head(segmentsContainer(bucket)))) {
+                await apply(segmentsContainer(bucket));
+            }
+            saved(response);
         },
     });
+
+    /** @param {string} container */
+    async function apply(container) {
+        const current = await storedHeaders(account, container);
+        const merged = changes().map(([name, value]) => [name, lists.includes(name) ? mergedSet(entriesOf(before[name]), entriesOf(value), entriesOf(current(name))).join(",") : value]);
+        return account.change(container, Object.fromEntries(merged));
+    }
 }

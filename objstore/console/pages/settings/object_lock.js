@@ -55,7 +55,7 @@ export function lockFields(stored) {
     const mode = choiceField("Default retention", MODES, before.mode);
     const count = element("input", { type: "number", min: 1, required: true, value: before.count });
     const unit = choiceField("Unit", { Days: "Days", Years: "Years" }, before.unit);
-    const note = "The default applies to new versions only. While it is set, files above 1 GiB must be uploaded with an S3 client.";
+    const note = "The default applies to new versions only.";
     const period = element("div", { class: "fields" }, element("label", {}, "Period", count), unit.node, element("p", { class: "faint" }, note));
     const confirmation = complianceConfirmation();
     const permanence = element("p", { class: "faint" }, "Object lock cannot be disabled, and it keeps versioning on.");

@@ -3,7 +3,9 @@
 import { objstore } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
+import { orIfForbidden } from "../requests.js";
 import { s3Request } from "../s3.js";
+import { storedPolicy } from "./public_prefixes.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
 
@@ -30,7 +32,15 @@ export async function storedLevel(account, bucket) {
 
 /** @type {Feature["state"]} */
 export async function state(account, bucket) {
-    return LEVELS[(await storedLevel(account, bucket)).level];
+    const { level, hasObjectAcls } = await storedLevel(account, bucket);
+    if (level !== "no") {
+        return LEVELS[level];
+    }
+    // A statement that is confined to a network, for example, does not count as public.
+    const { Statement } = await storedPolicy(account, bucket).catch(orIfForbidden({ Statement: [] }));
+    const hasConditions = Statement.some(({ Effect, Principal }) => Effect === "Allow" && [Principal?.AWS ?? Principal].flat().includes("*"));
+    const exceptions = [...(hasConditions ? ["clients that meet a condition of the policy"] : []), ...(hasObjectAcls ? ["any objects that have a public ACL"] : [])];
+    return LEVELS.no + (exceptions.length > 0 ? `, except for ${exceptions.join(", and ")}` : "");
 }
 
 /** @type {Feature["edit"]} */

@@ -42,7 +42,7 @@ export async function edit(account, bucket, changed) {
 }
 
 /** @type {(account: Account, bucket: string) => Promise<{Statement: Record<string, any>[]}>} */
-async function storedPolicy(account, bucket) {
+export async function storedPolicy(account, bucket) {
     const response = await s3Request(account, "GET", bucket, "policy").catch(orIfAbsent("NoSuchBucketPolicy"));
     const policy = response ? JSON.parse(response.text) : { Version: "2012-10-17", Statement: [] };
     return { ...policy, Statement: [policy.Statement].flat() };

@@ -27,6 +27,7 @@ export async function edit(account, bucket, changed) {
             "X-Container-Meta-Quota-Bytes": size.value && String(Math.round(Number(size.value) * MIB)),
             "X-Container-Meta-Quota-Count": count.value,
         }),
+        problem: () => ([size, count].some((each) => each.valueAsNumber === 0) ? "A quota of 0 would refuse every upload. To remove it, empty the field." : ""),
         saved: changed,
     });
 }
