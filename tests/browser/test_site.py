@@ -24,3 +24,11 @@ def test_a_cluster_becomes_a_standby_and_takes_over(person, tmp_path):
         person.presses("Fail over")
         person.sees("This site is active")
         eventually(lambda: site_status(first)["role"] == "standby", "the first site has stepped down", first)
+        person.presses("Unpair")
+        person.presses("End the pairing")
+        eventually(lambda: site_status(second)["role"] == "", "the pairing has ended", second)
+        person.presses("Add a standby")
+        person.types("This site's endpoint, as the other reaches it", second.endpoint)
+        person.presses("Create token")
+        person.sees("Give this to the standby")
+        assert site_status(second)["role"] == "inviting"

@@ -109,6 +109,17 @@ def test_each_key_of_a_deletion_and_the_source_of_a_copy_have_their_own_result(c
     assert "Keep" in logged(cluster, api="swift", action="DeleteObject", key="kept", status=403)["rule"]
 
 
+def test_the_consoles_own_operations_are_recorded_with_their_key(cluster):
+    def request(query, body=b""):
+        return cluster.request("POST", "/paged", body, user="ann:user", query=f"?s3={query}")[0]
+
+    assert request("bucket&method=PUT") == s3(cluster).put("/paged/o", b"x").status == 200
+    assert request("objectExpiry&method=PUT&key=o", b"600") == 200
+    assert request("objectVersion&method=DELETE&key=o&versionId=null") == 204
+    for action, key in (("CreateBucket", {}), ("PutObjectExpiry", {"key": "o"}), ("DeleteObject", {"key": "o"})):
+        logged(cluster, action=action, bucket="paged", user="ann:user", **key)
+
+
 def test_logins_iam_the_console_and_commands_are_recorded(cluster):
     assert cluster.raw_request("GET", "/auth/v1.0", headers={"X-Auth-User": "ann:bob", "X-Auth-Key": "no"})[0] == 401
     logged(cluster, action="Login", status=401, user="", detail="name=ann:bob")

@@ -15,11 +15,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from xml.etree.ElementTree import Element
 
+from objstore.core.activity.record import S3
 from objstore.core.encryption import DEFAULT_KMS_KEY, ENCRYPTION, SSE_KMS, ObjectEncryption
 from objstore.core.names import text_of, wsgi_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import WSGIApp
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, child_environ
 from objstore.http.wsgi.subrequest import call as send
@@ -54,6 +56,7 @@ def object_storage_class(call: S3Call, app: WSGIApp) -> Response:
 
 def delete_version(call: S3Call, app: WSGIApp) -> Response:
     """Runs DeleteObject for one version. Raises S3Error."""
+    _record_as(call, "DeleteObject")
     if "versionId" not in call.query:
         raise S3Error("InvalidArgument", "The request must name a version in versionId.")
     if not call.bucket_info.exists:  # DeleteObject would report a missing version as deleted.
@@ -63,6 +66,7 @@ def delete_version(call: S3Call, app: WSGIApp) -> Response:
 
 def put_expiry(call: S3Call, app: WSGIApp) -> Response:
     """Sets or clears an expiry and keeps the other metadata, also of a concurrent upload. Raises S3Error."""
+    _record_as(call, "PutObjectExpiry")
     seconds = call.body(_WORD_BYTES_MAX)
     if not seconds.isdigit():
         raise S3Error("InvalidArgument", "The body must be a number of seconds.")
@@ -77,6 +81,7 @@ def put_expiry(call: S3Call, app: WSGIApp) -> Response:
 
 def create_bucket(call: S3Call, app: WSGIApp) -> Response:
     """Runs CreateBucket in the account of the request's path. Raises S3Error."""
+    _record_as(call, "CreateBucket")
     check_new_bucket(call.bucket)
     response = call.subrequest("HEAD")  # This verifies the token before the name is claimed.
     response.discard()
@@ -94,6 +99,12 @@ def put_public_level(call: S3Call, app: WSGIApp) -> Response:
         raise S3Error("InvalidArgument", f"The body must be one of {', '.join(SETTABLE_LEVELS)}.")
     set_level(_TokenRequests(call, app), call.bucket, level)
     return Response(HTTPStatus.NO_CONTENT)
+
+
+def _record_as(call: S3Call, action: str) -> None:
+    """The audit log would otherwise show a change of the bucket's metadata, and no key."""
+    notes = notes_of(call.environ)
+    notes.api, notes.action, notes.bucket, notes.key = S3, action, call.bucket, call.target.key or ""
 
 
 def _xml(root: str, content: Content) -> Response:

@@ -83,11 +83,12 @@ export function iamOf(administration, account, users = []) {
  * @param {string} UserName
  */
 async function iamRightsText(iam, UserName) {
-    const [groups, ...policies] = await Promise.all(["ListGroupsForUser", "ListAttachedUserPolicies", "ListUserPolicies"].map((action) => iam.list(action, { UserName })));
+    const [keys, groups, ...policies] = await Promise.all(["ListAccessKeys", "ListGroupsForUser", "ListAttachedUserPolicies", "ListUserPolicies"].map((action) => iam.list(action, { UserName })));
     const names = policies.flat().map((each) => each.PolicyName ?? each.text);
     const parts = [
         ...(groups.length > 0 ? [`is in the group${groups.length > 1 ? "s" : ""} ${groups.map((each) => each.GroupName).join(", ")}`] : []),
         ...(names.length > 0 ? [`has the ${names.length > 1 ? "policies" : "policy"} ${names.join(", ")}`] : []),
+        ...(keys.length > 0 ? [`shares the name with the holder of ${keys.map((each) => each.AccessKeyId).join(", ")}`] : []),
     ];
     return parts.length > 0 ? `Through IAM, the user ${parts.join(", and ")}.` : "";
 }

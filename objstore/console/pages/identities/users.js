@@ -167,6 +167,7 @@ export function userList(iam, administration) {
         Object.assign(note, { textContent: text, hidden: text === "" });
     }
 
+    list.node.classList.add("users");
     void list.load();
     return [element("div", { class: "bar tools" }, search.node, add), note, list.node];
 }
