@@ -12,6 +12,7 @@ import { dateText, sizeText } from "./text.js";
 /** @typedef {import("./account.js").Account} Account */
 /** @typedef {import("./account.js").ObjectRow & {version_id: string}} EarlierRow */
 
+
 /** @type {Map<string, string>} The chosen time of each bucket, which stays while the user changes folders. */
 const chosenTimes = new Map();
 
@@ -80,16 +81,67 @@ export function earlierState(account, container, folder, { filter, addressOf, ch
  * @param {string} at in Unix seconds
  * @param {() => void} restored
  */
-function restoreState(account, container, folder, at, restored) {
+async function restoreState(account, container, folder, at, restored) {
+    const { isComplete } = await nextRows(account, container, { at, changes: "", prefix: folder, limit: "0" }, "");
+    const warning = isComplete ? null : element("p", { class: "doubtful" }, "Versions of that time may have expired, so that state may be incomplete, and nothing is deleted.");
     const command = (/** @type {string} */ time) => objstore(account, "restore", `s3://${container}/${folder}`, "--to", time);
     const shown = (/** @type {string} */ time) => dateText(new Date(Number(time) * 1000).toISOString(), { hasSeconds: true });
     openRestore(account, container, folder, {
         title: "Restore this state?",
-        subject: element("p", {}, nameOf(`${container}/${folder}`, "whole"), ` as of ${shown(at)}`),
-        note: "The current objects are kept as versions. An object also counts as new if a user has permanently deleted its version of that time. Nothing is deleted if versions of that time may have expired.",
+        subject: element("div", {}, element("p", {}, nameOf(`${container}/${folder}`, "whole"), ` as of ${shown(at)}`), warning),
+        note: "The current objects are kept as versions. An object also counts as new if a user has permanently deleted its version of that time.",
         command: command(at),
-        plan: plannedSteps(account, container, { at, changes: "", prefix: folder }),
+        plan: stepsTo(account, container, { at, prefix: folder }),
         undo: (began) => [element("p", {}, `To undo it, restore the state as of ${shown(began)}.`), commandText(command(began))],
         restored,
     });
+}
+
+/**
+ * Yields the steps to a state, as `objstore restore` plans them. The cluster checks the segments of the versions that
+ * the steps restore. Each other object of that state that has lost a segment gets a step that fails.
+ *
+ * @param {Account} account
+ * @param {string} container
+ * @param {{at: string, prefix: string}} state
+ * @returns {AsyncGenerator<import("./restores.js").Step[]>}
+ */
+async function* stepsTo(account, container, state) {
+    const restored = new Set();
+    for await (const steps of plannedSteps(account, container, { ...state, changes: "" })) {
+        steps.forEach(({ name }) => restored.add(name));
+        yield steps;
+    }
+    for await (const rows of plannedSteps(account, container, { ...state, changes: "all" })) {
+        yield []; // The caller can end the search after each page.
+        for (const row of rows.filter((each) => each.slo_etag && !("s3_etag" in each) && !restored.has(each.name))) {
+            yield (await lacksSegment(account, container, row)) ? [{ ...row, action: "missing" }] : [];
+        }
+    }
+}
+
+/**
+ * Reads a byte of each segment through the manifest, which needs no permission for the segments' container.
+ *
+ * @param {Account} account
+ * @param {string} container
+ * @param {EarlierRow} row
+ */
+async function lacksSegment(account, container, { name, version_id: version }) {
+    try {
+        const manifest = await account.ask("GET", `${container}/${name}`, { query: { "version-id": version, "multipart-manifest": "get" } });
+        let start = 0;
+        for (const { bytes, range, data } of await manifest.json()) {
+            await (await account.read(container, name, { version, headers: { Range: `bytes=${start}-${start}` } })).blob();
+            const [first, last] = range?.split("-").map(Number) ?? [0, (bytes ?? atob(data).length) - 1];
+            start += last - first + 1;
+        }
+        return false;
+    } catch (error) {
+        const { status } = /** @type {import("./requests.js").RequestError} */ (error);
+        if (![403, 404, 409].includes(status)) {
+            throw error;
+        }
+        return status === 409;
+    }
 }
