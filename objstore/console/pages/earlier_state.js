@@ -12,7 +12,6 @@ import { dateText, sizeText } from "./text.js";
 /** @typedef {import("./account.js").Account} Account */
 /** @typedef {import("./account.js").ObjectRow & {version_id: string}} EarlierRow */
 
-
 /** @type {Map<string, string>} The chosen time of each bucket, which stays while the user changes folders. */
 const chosenTimes = new Map();
 
