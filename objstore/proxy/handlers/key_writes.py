@@ -23,6 +23,7 @@ from objstore.consistency.conflicts import (
     REREADS,
 )
 from objstore.consistency.entry_quorum import Position
+from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.entries import HIDDEN, HIDES_VERSIONS, entry_id, null_name, null_position
 from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.http.headers import environ_key
@@ -230,10 +231,35 @@ class KeyWrites:
                 response = self._remove_without_successor(change)
                 if REMOVAL_HEADER not in response.headers:
                     return response
-            is_shown = is_current and not found.headers.get(HIDDEN)
+            if is_current and not found.headers.get(HIDDEN) and REPLICATION in change.container.sysmeta:
+                self._add_expiry_marker(change, latest, expiry_s)
+                continue
+            is_shown = (is_current or self._has_expiry_marker(change, latest)) and not found.headers.get(HIDDEN)
             if self._hide(change, position, found, change.stamp.normal if is_shown else found.headers.get(HIDDEN, "")):
                 return Response(HTTPStatus.NO_CONTENT) if is_shown else failure(HTTPStatus.CONFLICT)
         raise EntriesUnavailable
+
+    def _add_expiry_marker(self, change: ObjectChange, expired: LatestRead, expiry_s: int) -> None:
+        """Adds a marker unless the key has changed. A second site gets that marker, but not the header HIDDEN."""
+
+        def refusal() -> Response | None:
+            latest = self._latest(change)
+            is_same = latest.position == expired.position and latest.found.headers.get("x-delete-at") == str(expiry_s)
+            return None if is_same else failure(HTTPStatus.PRECONDITION_FAILED)
+
+        terms = EntryTerms(is_expiry=True, is_version=True)
+        environ = _without_headers(change.request.environ, "DELETE", frozenset())
+        request = Request(environ | {CONDITION: refusal, ENTRY_TERMS: terms})
+        of_key = self.changes.of_name(change, change.key)._replace(request=request, stamp=self.services.clock.now())
+        if self._add_marker(of_key, terms).status not in (HTTPStatus.NO_CONTENT, HTTPStatus.PRECONDITION_FAILED):
+            raise EntriesUnavailable
+
+    def _has_expiry_marker(self, change: ObjectChange, latest: LatestRead) -> bool:
+        """Returns whether the latest entry is the marker of an expiry, directly above the entry that `change` names."""
+        if EXPIRED_PARAMETER not in latest.found.headers.get("content-type", ""):
+            return False
+        previous = key_reader(self.services, change).previous(latest.position)
+        return previous.position.ticks > 0 and name_at(change.key, previous.position) == change.names[2]
 
     # Hiding entries
 

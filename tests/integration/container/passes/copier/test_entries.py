@@ -6,7 +6,9 @@ import pytest
 
 from objstore.core.format_conversion import CONVERT
 from tests.integration.container.passes.copier.test_same_versions import Pair
+from tests.integration.object.passes.test_expire import Expiry
 from tests.support.copier import CopierWorld
+from tests.support.storage_nodes import StorageNodes
 
 
 @pytest.fixture
@@ -39,6 +41,25 @@ def test_the_expiry_time_of_a_version_stays_in_its_own_cluster(pair):
 
     headers = swift("main:owner", "HEAD", f"/{pair.there.name}/k").headers
     assert (headers["x-object-meta-a"], headers["x-delete-at"]) == ("b", there)
+
+
+@pytest.mark.parametrize(("is_site", "status"), [(True, 404), (False, 200)], ids=["site", "other destination"])
+def test_a_version_also_expires_at_a_second_site(sites, tmp_path, is_site, status):
+    with StorageNodes(tmp_path) as nodes:
+        expiry, pair, events = Expiry(nodes), Pair(nodes, sites[5]), []
+        pair.enable_versioning()
+        pair.replicate(is_site=is_site)
+        assert pair.world.s3.swift.put(pair.path, {"x-delete-at": str(expiry.at)}, body=b"body").status == 201
+        pair.world.copy()
+        expiry.wait_for_queue()
+        expirer = expiry.expirer()
+        expirer._publish = lambda task: events.append(task) or True
+
+        assert (expiry.run(expirer), len(events)) == ({"success": 1}, 1)
+        pair.world.copy(after_s=3)
+
+        here, there = pair.world.s3("GET", pair.world.name, "k"), pair.there.s3("GET", "", key="k")
+        assert (here.status, there.status) == (404, status)
 
 
 def test_an_existing_version_is_not_sent_because_the_store_has_renewed_its_row(sources):
