@@ -124,7 +124,7 @@ class ObjectRequest(NamedTuple):
 
     @property
     def quotas(self) -> tuple[QuotaAllowance, ...] | None:
-        """What remains of the quotas that a PUT has passed, or None if there are none."""
+        """What remains of the quotas that a PUT has passed, or None if there are none. For a POST, it is empty."""
         return self.environ.get(keys.QUOTAS)
 
     @property

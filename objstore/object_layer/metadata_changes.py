@@ -8,19 +8,27 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from objstore.authz.removal import REMOVAL_HEADER
+from objstore.authz.removal import REMOVAL_HEADER, RemovalRefused, removal_response
 from objstore.authz.snapshot_checks import REPLACES_METADATA
 from objstore.consistency.conflicts import REREADS
+from objstore.core.http.conditional import WRITE_CONDITIONS
+from objstore.core.http.headers import environ_key
 from objstore.core.undo import IF_LATEST, RESTORE
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_access.errors import contended
+from objstore.object_access.errors import OperationRefused, contended
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_layer.entries.key import SHOWN_ID, KeyEntries, position_of
+from objstore.wire.object_read import ETAG_IS_AT
 
 Execute = Callable[[ObjectRequest], SubResponse]
+_CONDITION_KEYS = [environ_key(name) for name in (*WRITE_CONDITIONS, ETAG_IS_AT)]
+_NEEDS_COPY = (
+    "A snapshot contains this version, and the bucket has object lock or a quota. "
+    "Copy the object onto itself to change its metadata."
+)
 
 
 def replace_metadata(post: Execute, put: Execute, store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -28,15 +36,27 @@ def replace_metadata(post: Execute, put: Execute, store: ObjectStore, request: O
     request.environ[REPLACES_METADATA] = True
     for _ in range(REREADS):
         response = post(request.with_terms())  # The inner filters change the environ.
-        # With object lock, the restore would shed the version's lock, or get a retention that refuses the POST.
-        if REMOVAL_HEADER not in response.headers or request.info.has_object_lock:
+        if REMOVAL_HEADER not in response.headers:
             return response
         response.discard()
-        if (current := KeyEntries.of(store, request).current()).is_there:
-            shown = current.headers[SHOWN_ID]
-            version_id = position_of(current).normal if shown == NULL else shown
-            restored = put(request.of_system("PUT", version_id, f"{RESTORE}&{IF_LATEST}={shown}"))
-            if not restored.is_success and restored.status != HTTPStatus.PRECONDITION_FAILED:
-                return restored
-            restored.discard()
+        # The restore would shed a lock or get a retention that refuses the POST, and it passes no quota filter.
+        if request.info.has_object_lock or request.quotas is not None:
+            raise OperationRefused(removal_response(RemovalRefused(_NEEDS_COPY)))
+        if (failed := _restore_current(put, KeyEntries.of(store, request), request)) is not None:
+            return failed
     raise contended()
+
+
+def _restore_current(put: Execute, key: KeyEntries, request: ObjectRequest) -> SubResponse | None:
+    """Adds the current version again if the POST's conditions hold. Returns None if the POST can be repeated."""
+    if not (current := key.current()).is_there:
+        return None
+    shown = current.headers[SHOWN_ID]
+    version_id = position_of(current).normal if shown == NULL else shown
+    restore = request.of_system("PUT", version_id, f"{RESTORE}&{IF_LATEST}={shown}")
+    restore.environ.update({name: request.environ[name] for name in _CONDITION_KEYS if name in request.environ})
+    response = put(restore)
+    if response.is_success or (response.status == HTTPStatus.PRECONDITION_FAILED and key.current_id() != shown):
+        response.discard()
+        return None
+    return response

@@ -160,7 +160,8 @@ def test_settings_of_a_container_that_are_the_owners_alone(owner, swift, contain
         "X-Container-Read": ".r:*", "X-Remove-Container-Write": "x", "X-Container-Meta-Temp-URL-Key": "key-of-a-guest",
         "X-Container-Sync-Key": "key-of-a-guest", "X-Container-Meta-A": "b",
     }  # fmt: skip
-    assert swift.stranger.request(method, container, headers=headers).status in (202, 204)
+    assert swift.stranger.request(method, container, headers=headers).status == 403
+    assert swift.stranger.request(method, container, headers={"X-Container-Meta-A": "b"}).status in (202, 204)
     shown = owner.head(container).headers
     assert (shown["x-container-meta-a"], shown["x-container-write"]) == ("b", "a")
     assert shown["x-container-meta-temp-url-key"] == "key-of-the-owner"

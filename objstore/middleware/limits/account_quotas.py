@@ -31,7 +31,7 @@ from objstore.core.quota import QuotaAllowance, QuotaUsage, is_settable, limit_o
 from objstore.core.replicas import SITE_PEER
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import capabilities
-from objstore.http.wsgi.environ import INFO, RESELLER, Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.environ import INFO, QUOTAS, RESELLER, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
@@ -76,6 +76,7 @@ class AccountQuotas:
                 limits = UploadLimits(_CLAIMS_NAME, lambda: [self._fetch_remaining(environ, path)], lambda: _REPORT_S)
                 app = partial(limited_upload, app, limits)
             else:
+                environ.setdefault(QUOTAS, ())
                 app = self._refusal_when_full(environ, path) or app
         return app(environ, start_response)
 

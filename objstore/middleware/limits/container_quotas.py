@@ -68,6 +68,8 @@ class ContainerQuotas:
             elif method == "PUT" and not environ.get(SITE_PEER):
                 if has_quota(environ, path.account or "", path.container):
                     app = partial(limited_upload, app, _limits_of(environ, path.account or "", path.container))
+            elif method == "POST" and has_quota(environ, path.account or "", path.container):
+                environ.setdefault(QUOTAS, ())
         return app(environ, start_response)
 
 

@@ -285,6 +285,19 @@ def test_a_swift_post_leaves_the_metadata_in_a_snapshot_and_a_restore_undoes_it(
     assert len(bucket("GET", "?versions").texts("VersionId")) == 4
 
 
+def test_a_swift_post_adds_no_version_if_its_condition_fails_or_a_quota_applies(native, site, bucket):
+    bucket.put("k", b"body")
+    bucket.snapshot()
+    assert bucket.swift("POST", "k", if_match="0" * 32).status == 412
+    assert site.swift(OWNER, "POST", f"/{bucket.name}", x_container_meta_quota_bytes="5").status == 204
+    refused = bucket.swift("POST", "k", x_object_meta_a="b")
+    assert (refused.status, b"Copy the object" in refused.body) == (403, True)
+    assert len(bucket("GET", "?versions").texts("VersionId")) == 1
+
+    assert site.swift(OWNER, "POST", f"/{bucket.name}", x_remove_container_meta_quota_bytes="x").status == 204
+    assert bucket.swift("POST", "k", if_match=md5(b"body").hexdigest()).status == 202
+
+
 def test_with_object_lock_a_swift_post_cannot_change_a_version_of_a_snapshot(native, bucket):
     lock = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
     assert bucket("PUT", "?object-lock", lock, content_md5=b64encode(md5(lock).digest()).decode()).status == 200
