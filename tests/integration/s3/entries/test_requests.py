@@ -38,7 +38,7 @@ def test_neither_versioning_nor_the_first_overwrite_copies_an_object(nodes, s3):
 
 @pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["3x", "2+2"])
 def test_drives_that_have_each_missed_a_change_agree_on_the_current_version(tmp_path, scheme):
-    with StorageNodes(tmp_path, nodes=3 + bool(scheme), scheme=scheme, stored_format=5) as nodes:
+    with StorageNodes(tmp_path, nodes=3 + bool(scheme), scheme=scheme, stored_format=5, **STRONG) as nodes:
         bucket = VersionedBucket(S3Site(nodes.proxy())).set_versioning()
         ids = [bucket.put("k", str(number).encode()) for number in range(4)]
         for node, version in enumerate(reversed(ids[1:])):
