@@ -284,7 +284,8 @@ def test_a_temporary_url_shows_what_the_name_has_now(swift, owner, key, kept):
     """Its signature says nothing of versions."""
     first = owner.put(kept, "o", body=b"one").headers[VERSION]
     owner.put(kept, "o", body=b"two")
-    answer = by_link(swift, key, "GET", kept, "o", more=f"&version-id={first}")
+    assert by_link(swift, key, "GET", kept, "o", more=f"&version-id={first}").status == 400
+    answer = by_link(swift, key, "GET", kept, "o")
     assert (answer.status, answer.body) == (200, b"two")
 
 
