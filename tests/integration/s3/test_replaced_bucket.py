@@ -105,5 +105,5 @@ def test_a_completion_that_a_deletion_overtakes_finds_no_bucket(nodes, monkeypat
     s3, other = S3Site(nodes.proxy(), min_segment_size="1"), S3Site(nodes.proxy())
     upload, complete = Upload(s3, bucket := s3.bucket()), StoredUpload.complete
     upload.put(1, b"part")
-    monkeypatch.setattr(StoredUpload, "complete", lambda *args: other("DELETE", bucket) and complete(*args))
+    monkeypatch.setattr(StoredUpload, "complete", lambda *a, **k: other("DELETE", bucket) and complete(*a, **k))
     assert upload.complete().code in ("NoSuchBucket", "NoSuchUpload")
