@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from objstore.authz.object_lock import BYPASSES, LIFTED_HOLD, MERGED_LOCK, ROLLS_BACK
 from objstore.authz.removal import KEEPS_CONTENT
+from objstore.authz.snapshot_checks import REPLACES_METADATA
 from objstore.core.http.headers import environ_key
 from objstore.core.object_lock import VersionLock
 from objstore.core.timestamp import Timestamp
@@ -29,6 +30,7 @@ class WriteTerms(NamedTuple):
     entry: What the write does to the other entries of its key.
     opens_expired: The write also applies to an object that has expired.
     keeps_content: The write stores the same content again, so the removal check lets it pass.
+    replaces_metadata: The write is a client's POST, which must not change a version in a snapshot.
     rolls_back: This request has stored what the write deletes, so its lock does not keep it.
     bypasses_governance: A retention in governance mode does not keep what the write removes.
     lifted_hold: The legal hold that the sender of a replicated deletion has ended (replicas/holds.py).
@@ -48,6 +50,7 @@ class WriteTerms(NamedTuple):
     lifted_hold: str | None = None
     merged_lock: VersionLock | None = None
     passed_for: Mapping[str, str] | None = None
+    replaces_metadata: bool = False
 
     def apply(self, write: Environ) -> Environ:
         """Adds the terms to a request, and returns it."""
@@ -71,8 +74,10 @@ class WriteTerms(NamedTuple):
 
 NO_TERMS = WriteTerms()
 _OPEN_EXPIRED_KEY = environ_key(OPEN_EXPIRED)
-_KEYS = keys.ENTRY_TERMS, KEEPS_CONTENT, ROLLS_BACK, BYPASSES, LIFTED_HOLD, MERGED_LOCK
-_terms = attrgetter("entry", "keeps_content", "rolls_back", "bypasses_governance", "lifted_hold", "merged_lock")
+_KEYS = keys.ENTRY_TERMS, KEEPS_CONTENT, ROLLS_BACK, BYPASSES, LIFTED_HOLD, MERGED_LOCK, REPLACES_METADATA
+_terms = attrgetter(
+    "entry", "keeps_content", "rolls_back", "bypasses_governance", "lifted_hold", "merged_lock", "replaces_metadata"
+)
 
 
 def as_read() -> None:

@@ -9,10 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from objstore.authz.removal import REMOVAL_HEADER, RemovalRefused, removal_response
-from objstore.authz.snapshot_checks import REPLACES_METADATA
 from objstore.consistency.conflicts import REREADS
 from objstore.core.http.conditional import WRITE_CONDITIONS
-from objstore.core.http.headers import environ_key
 from objstore.core.undo import IF_LATEST, RESTORE
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
@@ -20,11 +18,12 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.errors import OperationRefused, contended
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
+from objstore.object_access.terms import WriteTerms
 from objstore.object_layer.entries.key import SHOWN_ID, KeyEntries, position_of
 from objstore.wire.object_read import ETAG_IS_AT
 
 Execute = Callable[[ObjectRequest], SubResponse]
-_CONDITION_KEYS = [environ_key(name) for name in (*WRITE_CONDITIONS, ETAG_IS_AT)]
+_CONDITIONS = (*WRITE_CONDITIONS, ETAG_IS_AT)
 _NEEDS_COPY = (
     "A snapshot contains this version, and the bucket has object lock or a quota. "
     "Copy the object onto itself to change its metadata."
@@ -33,9 +32,8 @@ _NEEDS_COPY = (
 
 def replace_metadata(post: Execute, put: Execute, store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes the POST in a bucket with entries. Raises OperationRefused."""
-    request.environ[REPLACES_METADATA] = True
     for _ in range(REREADS):
-        response = post(request.with_terms())  # The inner filters change the environ.
+        response = post(request.with_terms(WriteTerms(replaces_metadata=True)))
         if REMOVAL_HEADER not in response.headers:
             return response
         response.discard()
@@ -54,8 +52,8 @@ def _restore_current(put: Execute, key: KeyEntries, request: ObjectRequest) -> S
     shown = current.headers[SHOWN_ID]
     version_id = position_of(current).normal if shown == NULL else shown
     restore = request.of_system("PUT", version_id, f"{RESTORE}&{IF_LATEST}={shown}")
-    restore.environ.update({name: request.environ[name] for name in _CONDITION_KEYS if name in request.environ})
-    response = put(restore)
+    conditions = {name: value for name in _CONDITIONS if (value := request.header(name)) is not None}
+    response = put(restore.with_terms(WriteTerms(headers=conditions)))
     if response.is_success or (response.status == HTTPStatus.PRECONDITION_FAILED and key.current_id() != shown):
         response.discard()
         return None

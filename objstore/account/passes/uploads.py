@@ -30,7 +30,7 @@ from objstore.account.passes.uploads_settings import AccountUploadReaperSettings
 from objstore.config.settings import reads
 from objstore.core.existence import ContainerProof, Existence
 from objstore.core.names import SHARDS_PREFIX
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.uploads import (
     UploadState,
     after_parts,
@@ -214,8 +214,8 @@ class AccountUploadReaper:
                 return
 
     def _has_recent_part(self, upload: StoredUpload) -> bool:
-        abandoned = Timestamp.from_seconds(self._now_s() - self.abandoned_s)
-        return any(part.is_later_than(abandoned.ticks) for part in upload.parts())
+        abandoned_ticks = int((self._now_s() - self.abandoned_s) * TICKS_PER_SECOND)
+        return any(part.is_later_than(abandoned_ticks) for part in upload.parts())
 
     def _may_be_committed(self, upload: StoredUpload) -> bool:
         """Returns whether a request that an abort or another completion has overtaken may still store the object."""

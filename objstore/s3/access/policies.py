@@ -9,9 +9,10 @@ from objstore.authz.bucket_access import BLOCK_PUBLIC_POLICY, POLICY, POLICY_IDS
 from objstore.authz.iam.bindings import PrincipalBinder
 from objstore.authz.iam.directory import USER
 from objstore.authz.iam.service import IDENTITIES, IdentitiesUnavailable, IdentityService
+from objstore.authz.policy.actions import READ
 from objstore.authz.policy.document import POLICY_BYTES_MAX, AccessPolicy
 from objstore.authz.policy.validation import read_policy
-from objstore.authz.s3_acl import ALL_USERS, READ, Grant, Grants, has_swift_only_readers
+from objstore.authz.s3_acl import ALL_USERS, Grant, Grants, has_swift_only_readers
 from objstore.core.errors import BadRequest
 from objstore.core.long_values import joined
 from objstore.http.status import HTTPStatus
