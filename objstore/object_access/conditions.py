@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from objstore.authz.check import denial
 from objstore.authz.operation import PRECONDITIONS, precondition_values
+from objstore.core.entries import SHARES_BODIES
 from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.http.headers import environ_key
 from objstore.http.status import HTTPStatus
@@ -45,7 +46,7 @@ def conditional(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:
     if request.version_id:
         if request.method != "PUT":
             return request
-    elif request.info.has_entries and not _compares_symlink(store, request):
+    elif request.info.has_entries and not (_may_meet_shared_body(request) or _compares_symlink(store, request)):
         return request
     guarded = with_guard(store.app, environ, is_linked=is_linked)
     if guarded is environ:
@@ -58,6 +59,11 @@ def conditional(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:
     if refused is not None:
         raise OperationRefused(refused)
     return request._replace(environ=guarded | {PRECONDITIONS: precondition_values(environ)})
+
+
+def _may_meet_shared_body(request: ObjectRequest) -> bool:
+    """The proxy compares a POST's conditions with the entry itself, which is empty if it shares another's body."""
+    return request.method == "POST" and (request.info.has_snapshots or SHARES_BODIES in request.info.sysmeta)
 
 
 def _compares_symlink(store: ObjectStore, request: ObjectRequest) -> bool:

@@ -10,7 +10,6 @@ from collections.abc import Callable
 
 from objstore.authz.removal import REMOVAL_HEADER, RemovalRefused, removal_response
 from objstore.consistency.conflicts import REREADS
-from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.undo import IF_LATEST, RESTORE
 from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
@@ -20,10 +19,8 @@ from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_access.terms import WriteTerms
 from objstore.object_layer.entries.key import SHOWN_ID, KeyEntries, position_of
-from objstore.wire.object_read import ETAG_IS_AT
 
 Execute = Callable[[ObjectRequest], SubResponse]
-_CONDITIONS = (*WRITE_CONDITIONS, ETAG_IS_AT)
 _NEEDS_COPY = (
     "A snapshot contains this version, and the bucket has object lock or a quota. "
     "Copy the object onto itself to change its metadata."
@@ -46,15 +43,13 @@ def replace_metadata(post: Execute, put: Execute, store: ObjectStore, request: O
 
 
 def _restore_current(put: Execute, key: KeyEntries, request: ObjectRequest) -> SubResponse | None:
-    """Adds the current version again if the POST's conditions hold. Returns None if the POST can be repeated."""
+    """Adds the current version again unless the key changes meanwhile. Returns the response to a failure."""
     if not (current := key.current()).is_there:
         return None
     shown = current.headers[SHOWN_ID]
     version_id = position_of(current).normal if shown == NULL else shown
-    restore = request.of_system("PUT", version_id, f"{RESTORE}&{IF_LATEST}={shown}")
-    conditions = {name: value for name in _CONDITIONS if (value := request.header(name)) is not None}
-    response = put(restore.with_terms(WriteTerms(headers=conditions)))
-    if response.is_success or (response.status == HTTPStatus.PRECONDITION_FAILED and key.current_id() != shown):
-        response.discard()
-        return None
-    return response
+    response = put(request.of_system("PUT", version_id, f"{RESTORE}&{IF_LATEST}={shown}"))
+    if not response.is_success and response.status != HTTPStatus.PRECONDITION_FAILED:
+        return response
+    response.discard()
+    return None
