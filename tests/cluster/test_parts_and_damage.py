@@ -4,11 +4,13 @@ Each case damages its own bucket on all replicas, as damage on a single drive do
 processes two days and ten days later.
 """
 
+import time
 from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
 
+from objstore.account.passes.uploads import ROTATION_S
 from objstore.core.uploads import hidden_container
 from objstore.core.version_names import versions_container
 from objstore.db.maintenance.check import names_in
@@ -226,7 +228,9 @@ def swept(request, tmp_path_factory):
         wanted = {(hidden_container(name),) for name in parts}
         until(lambda: wanted <= set(drives.sql(f"/{ACCOUNT}", listed)), "the account lists the uploads")
         found = SimpleNamespace(deleted=dict.fromkeys(parts, NEVER), log="")
-        for when, days in ((SOON, 2), (AFTER_A_WEEK, 10)):
+        # Both passes run in the middle of a turn, so that the node which has found an orphan examines it again.
+        shift_days = (ROTATION_S / 2 - time.time() % ROTATION_S) / 86400
+        for when, days in ((SOON, 2 + shift_days), (AFTER_A_WEEK, 10 + shift_days)):
             found.log += run_late(cluster.directory.root, days, "account-upload-reaper", "object-expirer")
             queued = queued_deletions(cluster)
             for name, part in parts.items():
