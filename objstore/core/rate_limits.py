@@ -24,7 +24,7 @@ BANDWIDTH_MIN, BANDWIDTH_MAX = 64 << 10, 1 << 40
 """Below the minimum, clients time out while the data in their own socket buffers is still being read."""
 NAME_MAX = 1024
 ANY_USER = "*"
-"""The ID in a limit that was set for a name without a known user. It applies to whoever has that name."""
+"""The ID in a limit that was set for a name without a known user. It applies to any user of that name."""
 
 
 class LimitSubject(NamedTuple):

@@ -26,7 +26,7 @@ _log = logging.getLogger("objstore.agent")
 
 
 def fetch_key_before_start(directory: ClusterDirectory, warn: Callable[[str], None]) -> int | None:
-    """Returns EX_CONFIG if the node has been removed, and None if it was told to stop meanwhile.
+    """Returns EX_CONFIG if the node has been removed, and None if a stop was requested meanwhile.
 
     The supervisor must have no threads, so a child asks.
     """

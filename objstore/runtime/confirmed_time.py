@@ -79,7 +79,7 @@ def deadline_refusal(what: str) -> str:
     if (now := present()) is None or now.lead_s <= 0:
         return ""
     return (
-        f"The server's clock has jumped ahead, so {what} cannot be dated. "
+        f"The server's clock has jumped ahead, so {what} would end at a wrong time. "
         "Its operator must correct the clock, or run objstore confirm-time."
     )
 

@@ -123,7 +123,7 @@ export function openRestore(account, container, folder, { title, subject, note, 
 }
 
 /**
- * Returns what the user must be told about the objects that were not simply restored.
+ * Returns the warnings about the objects that were not restored unchanged.
  *
  * @param {Outcomes} outcomes
  */

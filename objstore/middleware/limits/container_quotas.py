@@ -3,7 +3,7 @@
     X-Container-Meta-Quota-Bytes, X-Container-Meta-Quota-Count     set by the owner, and validated when set
 
 The usage of a container with a quota is fetched for each upload. The deciding check counts concurrent uploads too
-(upload_claim.py). For a long body it runs when that has arrived, so that a slow client keeps nobody waiting. An upload
+(upload_claim.py). For a long body it runs when that has arrived, so that a slow client blocks no other one. An upload
 of unknown length is aborted once it exceeds the remaining quota (quota_body.py). quota_usage.py defines what counts as
 usage. No quota refuses what the paired site has already accepted.
 """
