@@ -12,6 +12,8 @@ from objstore.core.http.headers import is_true
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG, catalog_of
 
+ADMITTED = "x-object-sysmeta-objstore-admitted"
+"""The `last_put` that an object's container had when it admitted the object's PUT."""
 SHARDED_STATES = ("sharding", "sharded")
 _BOOKKEEPING = frozenset({"objstore-creator", "objstore-posted"})
 """The system metadata that a bucket has without using any feature."""
@@ -59,7 +61,7 @@ class ContainerInfo:
     is_unused: All replicas have responded, and none has a database of this name.
     is_damaged: The status is 503, because too many replicas have lost the database.
     lacks_rows: The settings are known, but too many replicas have lost rows. The counts then mean nothing.
-    last_deletion: The time of the name's last deletion, which sorts as text.
+    last_put, last_deletion: The times of the name's last PUT and deletion, which sort as text.
     is_deletion_confirmed: That deletion was not undone, so a container that exists has been created since.
     """
 
@@ -82,6 +84,7 @@ class ContainerInfo:
     is_unused: bool = field(default=False, compare=False)
     is_damaged: bool = False
     lacks_rows: bool = False
+    last_put: str = field(default="", compare=False)
     last_deletion: str = field(default="", compare=False)
     is_deletion_confirmed: bool = False
 
@@ -154,6 +157,13 @@ class ContainerInfo:
         has_other_policy = self.policy_index != earlier.policy_index and self.move is None
         was_deleted = self.is_deletion_confirmed and self.last_deletion > earlier.last_deletion
         return was_deleted or has_other_policy or (earlier.has_versions and not self.has_versions)
+
+    def has_outlived(self, admitted: str | None) -> bool:
+        """Returns whether the container that admitted a write has been deleted. `admitted` is the write's ADMITTED.
+
+        Such a write was never acknowledged, and does not belong to a later container of this name.
+        """
+        return self.is_deletion_confirmed and "" < (admitted or "") < self.last_deletion
 
     def for_key(self, name: str) -> ContainerInfo:
         """Returns the info with the format of a key, or of the entry with this name."""

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 
 from objstore.authz.identity import IDENTITY_HEADERS
 from objstore.core.http.headers import LATER, environ_key, header_name, title
+from objstore.core.info import ADMITTED
 from objstore.core.memo import by_name
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
 from objstore.runtime.process.current import own_pid
@@ -30,7 +31,7 @@ _NEVER_SENT = frozenset({
 }) | IDENTITY_HEADERS | NEVER_OF_CLIENTS  # fmt: skip
 _NEVER_RETURNED = frozenset({
     "connection", "keep-alive", "transfer-encoding", "date", "server", "trailer", LATER, LEASED, DIGEST, STALE,
-    PAGE_DIGEST, PRIMARIES, KEY_HEAD,
+    PAGE_DIGEST, PRIMARIES, KEY_HEAD, ADMITTED,
 })  # fmt: skip
 _CONTAINER_KEPT = frozenset({"x-container-read", "x-container-write", "x-container-sync-key", "x-container-sync-to",
                              "x-versions-location"})  # fmt: skip

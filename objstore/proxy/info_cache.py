@@ -27,7 +27,7 @@ from objstore.core.entries import ENTRIES_FORMAT, names_entry, stored_name
 from objstore.core.errors import Damaged
 from objstore.core.events.watchers import WATCHED, marks_in
 from objstore.core.http.headers import is_true
-from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
+from objstore.core.info import ADMITTED, AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import SHARDS_PREFIX, text_of
 from objstore.core.policy import Policy
 from objstore.core.quota import HeldClaim
@@ -230,6 +230,8 @@ class InfoCache:
                 return ObjectInfo(HTTPStatus.SERVICE_UNAVAILABLE)
             return self._current_entry(environ, names, later, now)
         headers = latest.found.headers
+        if info.has_outlived(headers.get(ADMITTED)):
+            return ObjectInfo(HTTPStatus.NOT_FOUND)
         if latest.exists(now):
             return ObjectInfo(HTTPStatus.OK, {**without_stub(headers), VERSION_ID.lower(): latest.id})
         return ObjectInfo(HTTPStatus.NOT_FOUND, {CHANGED: headers[CHANGED]} if CHANGED in headers else {})
@@ -445,6 +447,8 @@ class InfoCache:
             if not self.container(environ, *names[:2]).exists:
                 return ObjectInfo(HTTPStatus.SERVICE_UNAVAILABLE)
             return self._read_object(environ, names, read)
+        if info.has_outlived(found.headers.get(ADMITTED)):
+            return ObjectInfo(HTTPStatus.NOT_FOUND)
         return ObjectInfo(found.status, without_stub(found.headers))
 
     def _headers(self, environ: Environ, more: Sequence[tuple[str, str]] = ()) -> list[tuple[str, str]]:

@@ -119,6 +119,7 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
         is_unused=UNUSED in headers,
         is_damaged=DAMAGED in headers,
         lacks_rows=LACKS_ROWS in headers,
+        last_put=headers.get(_PUT, "").partition("_")[0],
         last_deletion=headers.get(DELETED, "").partition("_")[0],
         is_deletion_confirmed=is_confirmed(headers.get(DELETED, "")),
     )

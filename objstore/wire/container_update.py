@@ -28,6 +28,7 @@ from objstore.core.entries import listed_type
 from objstore.core.errors import BadRequest, InvalidName, InvalidTimestamp
 from objstore.core.http.headers import is_true
 from objstore.core.imported_ids import ID_PARAMETER, IMPORTED_ID
+from objstore.core.info import ADMITTED
 from objstore.core.names import quoted, text_of
 from objstore.core.row_etag import with_parameters
 from objstore.core.timestamp import Timestamp, encode
@@ -62,6 +63,7 @@ class ContainerUpdate(NamedTuple):
     timestamp: The timestamp of the data or of the tombstone.
     content_type: A WSGI string.
     content_type_timestamp, meta_timestamp: Set if the row results from a POST.
+    admitted: The object's ADMITTED, if it has one. An async pending keeps it, and container servers ignore it.
     """
 
     op: str
@@ -76,6 +78,7 @@ class ContainerUpdate(NamedTuple):
     content_type_timestamp: Timestamp | None = None
     meta_timestamp: Timestamp | None = None
     cause: OriginatingRequest = OriginatingRequest()
+    admitted: str = ""
 
     @property
     def is_delete(self) -> bool:
@@ -97,6 +100,8 @@ class ContainerUpdate(NamedTuple):
                 result["x-content-type-timestamp"] = self.content_type_timestamp.internal
             if self.meta_timestamp is not None:
                 result["x-meta-timestamp"] = self.meta_timestamp.internal
+        if self.admitted:
+            result[ADMITTED] = self.admitted
         if self.cause.transaction_id:
             result["x-trans-id"] = self.cause.transaction_id
         if self.cause.referer:

@@ -36,6 +36,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
 from objstore.core.http.headers import environ_key, header_name
+from objstore.core.info import ADMITTED
 from objstore.core.memo import by_name
 from objstore.core.names import BackendPath, backend_path
 from objstore.core.timestamp import Timestamp
@@ -93,8 +94,8 @@ class ObjectRecord(NamedTuple):
         """Returns the row of this write, whose body has the given size."""
         if self.crc is None:
             return ContainerUpdate("DELETE", *self.path.of_object, policy_index, self.timestamp)
-        values = listing_values(size, self.headers, self.headers.get)
-        return ContainerUpdate("PUT", *self.path.of_object, policy_index, self.timestamp, *values)
+        values, admitted = listing_values(size, self.headers, self.headers.get), self.headers.get(ADMITTED, "")
+        return ContainerUpdate("PUT", *self.path.of_object, policy_index, self.timestamp, *values, admitted=admitted)
 
 
 class PostRecord(NamedTuple):

@@ -6,6 +6,7 @@ Random schedules rarely meet these windows. The seed chooses the ring and the de
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import count
 from typing import Any
 from unittest.mock import patch
@@ -15,9 +16,11 @@ import eventlet
 import eventlet.event
 
 from objstore.http.wsgi.request import Request
+from objstore.object.updates.held_rows import HOLD_S
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.handlers import object_write
+from objstore.proxy.write.batched_write import BatchedWrite
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.shared_memory import generations
@@ -137,6 +140,49 @@ class DirectedRace:
         self._must(created)
         if self._send(self._fast, "GET", _KEY).status != 404 or b"<Key>" in self._send(self._fast, "GET", _BUCKET).body:
             yield "the new bucket has an object of the deleted one"
+
+    def unreported_put(self) -> Iterator[str]:
+        """A proxy dies between an object and its row. The bucket is replaced before the row is sent."""
+        for is_versioned in (False, True):
+            bucket = f"{_BUCKET}-{is_versioned:d}"
+            self._create(bucket, is_versioned)
+            for name in ("left", "replaced"):
+                self._put_without_row(f"{bucket}/{name}")
+            self._must(self._send(self._fast, "DELETE", bucket))
+            self._create(bucket, is_versioned)
+            if self._send(self._fast, "GET", f"{bucket}/left").status != 404:
+                yield f"{bucket} has an object of the deleted bucket"
+            create = partial(self._send, self._fast, "PUT", f"{bucket}/replaced", b"new", {"if-none-match": "*"})
+            if (status := create().status) != 200 and (status, create().status) != (503, 200):
+                yield f"{bucket}: a free name cannot be created: {status}"
+            eventlet.sleep(HOLD_S + 1)
+            for name in ("object-updater", "object-replicator", "object-reconstructor", "object-updater"):
+                self._run_daemons(name)
+            listing = document_of(self._send(self._fast, "GET", f"{bucket}?versions"))
+            if (keys := [each.text for each in listing.iterfind(".//{*}Key")]) != ["replaced"]:
+                yield f"{bucket} lists {keys}"
+            if self._send(self._fast, "GET", f"{bucket}/replaced").body != b"new":
+                yield f"{bucket} has lost its object"
+
+    def _create(self, bucket: str, is_versioned: bool) -> None:
+        self._must(self._send(self._fast, "PUT", bucket))
+        if is_versioned:
+            self._must(self._send(self._fast, "PUT", f"{bucket}?versioning", _VERSIONED))
+
+    def _put_without_row(self, key: str) -> None:
+        """Sends a PUT whose proxy dies when the object is stored."""
+        for number in range(12):  # These open the write channels.
+            self._must(self._send(self._slow, "PUT", f"{_KEY}{number}"))
+        eventlet.sleep(1)
+        is_stored = eventlet.event.Event()
+        with patch.object(
+            BatchedWrite, "send_row", lambda *_: eventlet.sleep(1) or is_stored.send() or eventlet.sleep(1)
+        ):
+            put = eventlet.spawn(self._send, self._slow, "PUT", key, b"late")
+            is_stored.wait()
+            self._slow.process.kill()
+            assert put.wait() is None
+        self._slow.start()
 
     def _put_and_die(self, before_write: Callable[[], object]) -> None:
         """Sends a PUT whose proxy dies when the object and its row are stored."""
@@ -265,6 +311,7 @@ RACES: dict[str, Callable[[DirectedRace], Iterator[str]]] = {
     "posted-put": DirectedRace.posted_put,
     "stalled-deletion": DirectedRace.stalled_deletion,
     "abandoned-put": DirectedRace.abandoned_put,
+    "unreported-put": DirectedRace.unreported_put,
     "undone-deletion": DirectedRace.undone_deletion,
     "unconfirmed-deletion": DirectedRace.unconfirmed_deletion,
     "equal-timestamps": DirectedRace.equal_timestamps,

@@ -86,7 +86,7 @@ FOUND = {
 
 DIRECTED_RACES = (
     "two-completions", "overtaken-put", "posted-put", "stalled-deletion", "abandoned-put", "undone-deletion",
-    "unconfirmed-deletion",
+    "unconfirmed-deletion", "unreported-put",
 )  # fmt: skip
 READS = ("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "databases-lost", "objects-lost", "2")
 """The faults under which no response may miss an acknowledged write."""

@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from objstore.core.errors import Conflict
 from objstore.core.http.headers import LATER
+from objstore.core.info import ADMITTED
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
@@ -162,6 +163,7 @@ class PutHandler:
         row_values = listing_values(size, headers, lambda name: footers.get(name, request.header(name)))
         device, policy_index = upload.address.device, upload.address.policy_index
         row = ContainerUpdate(
-            "PUT", *path.of_object, policy_index, upload.timestamp, *row_values, cause=cause_of(request)
-        )
+            "PUT", *path.of_object, policy_index, upload.timestamp, *row_values,
+            cause=cause_of(request), admitted=headers.get(ADMITTED, ""),
+        )  # fmt: skip
         return self._context.updates.send(device, policy_index, [*queued, RowUpdate(row, replicas)], is_again=is_again)

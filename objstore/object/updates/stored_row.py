@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from objstore.core import uploads
 from objstore.core.entries import listed_type
+from objstore.core.info import ADMITTED
 from objstore.core.names import BackendPath
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire.container_update import ContainerUpdate, listing_values
@@ -33,4 +34,4 @@ def row_of(
         row = row._replace(content_type=listed_type(stored.headers.get(CONTENT_TYPE, ""), stored.headers))
     if stored.timestamp > stored.data_timestamp:
         row = row._replace(content_type_timestamp=stored.content_type_timestamp, meta_timestamp=stored.timestamp)
-    return row
+    return row._replace(admitted=stored.headers.get(ADMITTED, ""))

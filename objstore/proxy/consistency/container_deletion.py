@@ -15,7 +15,9 @@ No PUT into a deleted container is therefore acknowledged, and no object is lost
 closes a container finishes within CLOSED_S. A request that has waited longer assumes that this proxy has failed, and
 reopens the container. The rows of shards count as their root's (proxy/shards/deletion.py).
 
-A deleted container is not created again while it has the rows of late objects, because it would inherit them.
+A deleted container is not created again while it has the rows of late objects, because it would inherit them. A
+failed PUT whose row is still missing then stays out of the new container too: its object states which container has
+admitted it, so that reads hide it and the object updater rolls it back (object/passes/update/outlived.py).
 """
 
 from __future__ import annotations
@@ -184,11 +186,13 @@ class ContainerDeletions:
             return None
         until_s = green.monotonic() + OUTCOME_TIMEOUT_S
         info = self._infos.container_leased(request.environ, account, container)
-        while info.is_closed and green.monotonic() < until_s:
+        while (info.is_closed or _may_replace(info, began)) and green.monotonic() < until_s:
             green.sleep(_POLL_INTERVAL_S)
             info = self._infos.container_now(request.environ, account, container)
         if began is not None and info.has_replaced(began):
             return HTTPStatus.GONE
+        if _may_replace(info, began):
+            return HTTPStatus.SERVICE_UNAVAILABLE
         if info.exists:
             # A deleted container appears to exist only because of this PUT, or of others that are being rolled back.
             return HTTPStatus.NOT_FOUND if info.was_deleted else None
@@ -279,6 +283,16 @@ class ContainerDeletions:
 
     def _post_state(self, request: Request, account: str, container: str, *headers: tuple[str, str]) -> ReplicatedWrite:
         return self._writes.send(request, "POST", account, container, [OF_METADATA, *headers])
+
+
+def _may_replace(info: ContainerInfo, began: ContainerInfo | None) -> bool:
+    """Returns whether a container was deleted and created since a PUT began, and a confirmation may still follow.
+
+    The confirmation would hide the PUT's object. Without one, the deletion may have been undone.
+    """
+    if began is None or not (began.exists and info.exists) or info.was_deleted or info.has_replaced(began):
+        return False
+    return began.last_put < info.last_deletion
 
 
 def _closed_since(write: ReplicatedWrite) -> str:

@@ -17,7 +17,7 @@ from objstore.core.entries import (
 )
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.imported_ids import imported_header
-from objstore.core.info import ContainerInfo
+from objstore.core.info import ADMITTED, ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.stubs import STUB
 from objstore.core.timestamp import Timestamp
@@ -143,7 +143,8 @@ class ObjectReads:
             if value := found.headers.pop(stored, ""):
                 marks[shown] = value
         response = self._response(request, path, info, (path.account, path.container, name), found, lost_stub)
-        response.headers = marks | response.headers
+        if not info.has_outlived(found.headers.get(ADMITTED)):
+            response.headers = marks | response.headers
         return response
 
     def _response(
@@ -155,6 +156,9 @@ class ObjectReads:
         found: ObjectReadResult,
         lost_stub: str,
     ) -> Response:
+        if info.has_outlived(found.headers.get(ADMITTED)):
+            found.close()
+            found = ObjectReadResult(HTTPStatus.NOT_FOUND, {})
         if STUB in found.headers and found.is_found:
             stub, found = found.headers[STUB], followed(self._services, request, names, found)
             if found.status == HTTPStatus.NOT_FOUND:

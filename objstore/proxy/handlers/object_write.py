@@ -16,7 +16,7 @@ from objstore.core.entries import HIDDEN, key_of, names_entry, stored_name
 from objstore.core.errors import BadRequest, BodyTooLarge, RetryNeeded
 from objstore.core.format_conversion import CONVERTS
 from objstore.core.http.headers import environ_key, is_true, title
-from objstore.core.info import ContainerInfo
+from objstore.core.info import ADMITTED, ContainerInfo
 from objstore.core.names import ClientPath, is_reserved, text_of
 from objstore.core.stubs import Stub
 from objstore.core.timestamp import Timestamp
@@ -29,7 +29,10 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
+from objstore.proxy.consistency.removal_check import read_stored
+from objstore.proxy.entries.survey import EntriesUnavailable, name_at
 from objstore.proxy.handlers.converted_keys import conversion_refusal
+from objstore.proxy.handlers.entry_additions import key_reader
 from objstore.proxy.handlers.expiry import delete_at
 from objstore.proxy.handlers.import_gaps import write_refusal
 from objstore.proxy.handlers.key_writes import KeyWrites
@@ -65,7 +68,7 @@ _REROUTES_AT_MOST = 6
 _BY_ABSENCE = (HTTPStatus.NOT_FOUND, HTTPStatus.PRECONDITION_FAILED)
 _DEFAULT_TYPE = "application/octet-stream"
 _TEXT = "text/plain"
-_HIDDEN_KEY = environ_key(HIDDEN)
+_HIDDEN_KEY, _ADMITTED_KEY = environ_key(HIDDEN), environ_key(ADMITTED)
 _SHOWN_AFTER_POST = tuple(
     f"x-object-sysmeta-{name}"
     for name in (
@@ -114,8 +117,32 @@ class ObjectWrites:
             return refused
         cohorts.next_stage()
         change = self._change(request, path, *authorized, may_expire=True)
-        put = self._keys.put if _is_of_key(change, path) else self._put_object
-        return self._acknowledged(change, put(change, length))
+        container, is_of_key = change.container, _is_of_key(change, path)
+        request.environ.pop(_ADMITTED_KEY, None)
+        if container.exists and self._infos.is_strong:
+            request.environ[_ADMITTED_KEY] = container.last_put
+        response = (self._keys.put if is_of_key else self._put_object)(change, length)
+        if response.status == HTTPStatus.PRECONDITION_FAILED and self._remove_outlived(change, is_of_key=is_of_key):
+            return retry_needed("An interrupted upload to the deleted bucket of this name was in the way. Try again.")
+        return self._acknowledged(change, response)
+
+    def _remove_outlived(self, change: ObjectChange, *, is_of_key: bool) -> bool:
+        """Rolls back an object that reads hide, but conditions see. Returns False if there certainly is none."""
+        if not change.container.is_deletion_confirmed:
+            return False
+        if is_of_key:
+            try:
+                latest = key_reader(self._services, change).stored()
+            except EntriesUnavailable:
+                return True
+            change, found = self._changes.of_name(change, name_at(change.key, latest.position)), latest.found
+        else:
+            reader = reader_of(self._services, change.place, change.is_replicated)
+            found = read_stored(reader, change.place.path, change.policy_index, change.request.environ)
+        if not change.container.has_outlived(found.headers.get(ADMITTED)):
+            return found.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+        self._changes.roll_back(change, timestamp_in(found.headers, WRITTEN))
+        return True
 
     def _acknowledged(self, change: ObjectChange, response: Response) -> Response:
         """Returns the response to a write, unless a conversion of its key may have missed the write."""
@@ -226,6 +253,9 @@ class ObjectWrites:
             if isinstance(written, Overwritten | Response):
                 return _post_response(written)
             stamp, write = written
+            if any(change.container.has_outlived(reply.headers.get(ADMITTED)) for reply in write.replies):
+                self._remove_outlived(change, is_of_key=False)
+                return failure(HTTPStatus.NOT_FOUND)
             is_contested = write.quorum.is_contested and (may_retry or not attempt)
             if (write.status == HTTPStatus.NOT_FOUND and write.stored) or (
                 is_contested and self._is_gone(change, opened)

@@ -1,7 +1,7 @@
-"""The container of a failed PUT that the reconstructor is about to complete (settle.py).
+"""The container of a failed PUT that a daemon is about to complete or to roll back.
 
 A proxy sends the row of its PUT, checks the container afterwards, and rolls the PUT back if the container is gone
-(proxy/consistency/container_deletion.py). The reconstructor takes the place of that proxy, and has the same duties.
+(proxy/consistency/container_deletion.py). A daemon takes the place of that proxy, and has the same duties.
 """
 
 from __future__ import annotations
@@ -11,14 +11,19 @@ from dataclasses import dataclass
 from enum import Enum
 
 from objstore.core.hashing import HashSecrets
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
 from objstore.peers.deletion_proof import is_complete, is_majority, query_replicas, replicas_with_deletion
 from objstore.peers.fragment_calls import NamedObject
 from objstore.peers.node_client import Headers, NodeClient, Reply
-from objstore.ring.model import ReplicaLocation
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.wire import container_info, update_targets
+from objstore.wire.object_lock import CHECKED
+from objstore.wire.request import of_policy
 
+_NOTHING_TO_DELETE = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
 _PAUSES_S = (0.1, 0.4, 1.5, 2.0, 4.0)
 """The pauses while a container is closed. Their sum exceeds the time for which a working proxy keeps it closed."""
 
@@ -48,13 +53,28 @@ class ContainerChecks:
         """Waits for the outcome of a running deletion. A container that a failed proxy has left closed is OPEN."""
         for pause_s in (0.0, *_PAUSES_S):
             green.sleep(pause_s)
-            if (found := self._query(subject)) is not ContainerFate.CLOSED:
+            if (found := _fate_in(*self.query(subject))) is not ContainerFate.CLOSED:
                 return found
         return ContainerFate.OPEN
 
-    def _query(self, subject: NamedObject) -> ContainerFate:
+    def query(self, subject: NamedObject) -> tuple[list[Reply], Sequence[ReplicaLocation]]:
+        """Returns the responses of the container's replicas to a HEAD, and its members."""
         partition, members = self._locate(subject)
-        return _fate_in(query_replicas(self.client, members, partition, *_names(subject)), members)
+        return query_replicas(self.client, members, partition, *_names(subject)), members
+
+    def roll_back(self, ring: Ring, policy_index: int, name: str, written_at: Timestamp, *, with_row: bool) -> bool:
+        """Deletes what a failed PUT has stored, and returns whether a majority of its drives has the deletion.
+
+        name: /account/container/object.
+        """
+        partition = ring.partition(self.secrets.digest(*name.split("/", 3)[1:]))
+        subject, members = NamedObject(policy_index, str(partition), name), ring.members(partition)
+        # This timestamp supersedes the object, and no later write. A write that has failed has no lock.
+        headers = [("X-Timestamp", Timestamp(written_at.ticks + 1).internal), of_policy(policy_index), CHECKED]
+        headers += self.targets(subject) if with_row else ()
+        responses = self.client.request_all(members, "DELETE", subject.path, headers)
+        replies = [each for each in responses if isinstance(each, Reply)]
+        return is_majority([each for each in replies if each.is_success or each.status in _NOTHING_TO_DELETE], members)
 
     def _locate(self, subject: NamedObject) -> tuple[int, Sequence[ReplicaLocation]]:
         ring = self.ring.current

@@ -3,7 +3,8 @@
 import pytest
 
 from objstore.object_layer.uploads import StoredUpload
-from objstore.proxy.consistency import row_quorum
+from objstore.proxy.consistency import container_deletion, row_quorum
+from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.proxy.handlers.object_change import ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
@@ -78,6 +79,23 @@ def test_a_failed_put_never_reaches_the_bucket_that_another_account_creates_unde
         assert s3("PUT", bucket, "k", body=b"late").status == 503
     assert (s3("DELETE", bucket).status, stranger("PUT", bucket).status) == (204, 200)
     assert stranger("GET", bucket, "k").code == "NoSuchKey"
+
+
+def test_no_put_is_acknowledged_that_the_confirmation_of_a_deletion_would_hide(nodes, monkeypatch):
+    s3, other = S3Site(nodes.proxy()), S3Site(nodes.proxy())
+    bucket, confirm, execute, held = s3.bucket(), ContainerDeletions._confirm, ObjectChanges.execute, []
+
+    def overtaken(*arguments):
+        monkeypatch.setattr(ObjectChanges, "execute", execute)
+        assert (other("DELETE", bucket).status, other("PUT", bucket).status) == (204, 200)
+        return execute(*arguments)
+
+    monkeypatch.setattr(container_deletion, "OUTCOME_TIMEOUT_S", 0.1)
+    monkeypatch.setattr(ContainerDeletions, "_confirm", lambda *arguments: held.append(arguments) or True)
+    monkeypatch.setattr(ObjectChanges, "execute", overtaken)
+    status = s3("PUT", bucket, "k", body=b"late").status
+    confirm(*held[0])
+    assert (status, other("GET", bucket, "k").status) == (503, 404)
 
 
 def test_a_creation_that_a_deletion_overtakes_is_told_to_try_again(nodes, monkeypatch):

@@ -24,7 +24,6 @@ from objstore.peers.fragment_calls import NamedObject
 from objstore.peers.node_client import Reply
 from objstore.replication.fragments.containers import ContainerChecks, ContainerFate
 from objstore.ring.model import Ring
-from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import RESERVED_TOO, of_policy
 from objstore.wire.shard_range import ShardState, may_hold_rows
 
@@ -58,13 +57,9 @@ class LateObjects:
             return 0
         ring = self.object_ring(info.storage_policy_index)
         for name, written_at in written.items():
-            partition = ring.partition(self.containers.secrets.digest(info.account, info.container, name))
-            subject = NamedObject(info.storage_policy_index, str(partition), f"/{info.path}/{name}")
-            # This timestamp supersedes the object, and no later write. A write that has failed has no lock.
-            stamp = Timestamp(written_at.ticks + 1)
-            headers = [("X-Timestamp", stamp.internal), of_policy(subject.policy_index), CHECKED]
-            headers += self.containers.targets(subject)
-            self.containers.client.request_all(ring.members(partition), "DELETE", subject.path, headers)
+            self.containers.roll_back(
+                ring, info.storage_policy_index, f"/{info.path}/{name}", written_at, with_row=True
+            )
         return len(written)
 
     def _in_shards(self, broker: ContainerBroker, info: ContainerStat) -> dict[str, Timestamp]:

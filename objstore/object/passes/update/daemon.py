@@ -33,6 +33,7 @@ from objstore.http.status import HTTPStatus
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.update.batch import UpdateBatch
 from objstore.object.passes.update.oldest import OldestPending
+from objstore.object.passes.update.outlived import OutlivedWrites
 from objstore.object.passes.update.plan import UpdateDecision, container_of, decide, groups
 from objstore.object.passes.update.resend import ResendRowsJob, RowResender
 from objstore.object.passes.update.settings import ObjectUpdaterSettings
@@ -40,6 +41,7 @@ from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.peers.container_rows import ContainerRows, RowResponse
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
+from objstore.replication.fragments.containers import ContainerChecks
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.part_powers import part_powers
 from objstore.ring.reload import ReloadingRing
@@ -123,6 +125,7 @@ class ObjectUpdater:
 
     ring: Returns the current container ring.
     resender: Sends each row a second time, in case it was lost with a drive.
+    outlived: Rolls back the writes whose container has been deleted.
     """
 
     devices: Devices
@@ -139,6 +142,7 @@ class ObjectUpdater:
     rest_rule: ClassVar = RestRule(all_but("resent"))
     part_power: Callable[[int], int | None] = lambda policy_index: None
     resender: RowResender | None = None
+    outlived: OutlivedWrites | None = None
     _threads: DeviceThreads = field(init=False)
     _engines: Engines = field(init=False)
     _paces: dict[int, Pacer] = field(default_factory=dict, init=False)
@@ -263,6 +267,14 @@ class ObjectUpdater:
         if rest := job.rows[len(allowed) :]:
             counts["deferrals"] = len(rest)
             counts["left"] += self._defer(replace(job, rows=rest, is_deferred=True))
+        if self.outlived is not None:
+            sendable, rolled_back = self.outlived.sift(job.policy_index, allowed)
+            counts["left"] += len(allowed) - len(sendable) - len(rolled_back)
+            allowed = sendable
+            if rolled_back:
+                counts["rolled_back"] = len(rolled_back)
+                done = [UpdateDecision(None)] * len(rolled_back)
+                self._threads.run(job.device, self._apply_decisions, job, rolled_back, done)
         if not allowed:
             return counts
         redirected = self._send_to(job, job.container_path, allowed, counts)
@@ -412,13 +424,14 @@ def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater
         unresponsive=UnresponsiveServers.of(current_identity()),
     )
     peers, resender = ContainerRows(calls, clock.monotonic), None
+    rings = ObjectRings(cluster.swift_dir, cluster.policies)
     if settings.resend_interval:
         ip, port = surroundings.address
         resender = RowResender(
             settings.resend_interval,
             settings.recon_directory,
             LocalServer(local_addresses(ip), port),
-            ObjectRings(cluster.swift_dir, cluster.policies),
+            rings,
             lambda: ring.current,
             cluster.secrets,
             calls,
@@ -440,6 +453,7 @@ def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater
         ),
         OldestPending(settings.async_tracker_max_entries, settings.async_tracker_dump_count),
         resender=resender,
+        outlived=OutlivedWrites(ContainerChecks(calls, ring, cluster.secrets), lambda index: rings.reload().get(index)),
         part_power=part_powers(cluster.swift_dir, cluster.policies),
         queue=ExpiryQueue(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor

@@ -132,6 +132,8 @@ class RowResender:
             if is_sent and not _takes_rows(replies, policy_index):
                 continue
             if is_sent:
+                infos = [container_info.decode(each.status, each.headers) for each in replies]
+                rows = [row for row in rows if not any(info.has_outlived(row.admitted) for info in infos)]
                 is_sent = all([self._send(*each) for each in self._by_database(replies, path, rows).items()])
             if not is_sent:
                 _log.warning("container=%r: too few replicas respond, so its rows are resent later", path)

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from itertools import islice
 
 from objstore.core.hashing import HashSecrets
+from objstore.core.info import ADMITTED
 from objstore.object.updates.stored_row import stored_values
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
@@ -126,5 +127,5 @@ def _row(found: OpenReplica, policy_index: int, account: str, container: str, ob
         "PUT", account, container, obj, policy_index, times.data,
         size, meta.get(CONTENT_TYPE, content_type) if times.content_type else content_type, etag,
         content_type_timestamp=(times.content_type or times.data) if times.meta else None,
-        meta_timestamp=times.meta,
+        meta_timestamp=times.meta, admitted=data.get(ADMITTED, ""),
     )  # fmt: skip

@@ -15,6 +15,8 @@ from objstore.object.passes.update import daemon as object_updater
 from objstore.object.passes.update.resend import TURNS, is_due
 from objstore.object.passes.update.settings import ObjectUpdaterSettings
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency import row_quorum
+from objstore.proxy.write.batched_write import BatchedWrite
 from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime.clock import SystemClock
 from objstore.wire.container_change import ABANDONED_S
@@ -135,6 +137,23 @@ def test_a_late_object_is_rolled_back_and_never_revives_its_container(world):
     world.roll_back()
     assert json.loads(world.proxy.get("/v1/AUTH_a").body) == []
     assert (world.proxy.put(CONTAINER).status, world.listed()) == (201, [])
+
+
+@pytest.mark.parametrize("first", ["updater", "POST"])
+def test_a_failed_put_stays_out_of_the_next_container_of_its_name(world, monkeypatch, first):
+    with monkeypatch.context() as patch:
+        patch.setattr(world.nodes, "refuses", lambda kind, _, sent: kind == "container" and "/o" in sent["PATH_INFO"])
+        patch.setattr(BatchedWrite, "row_channels", lambda _: {})
+        patch.setattr(row_quorum, "_PAUSES_S", ())
+        assert world.proxy.put(f"{CONTAINER}/o", body=b"late").status == 503
+    assert (world.proxy.delete(CONTAINER).status, world.proxy.put(CONTAINER).status) == (204, 201)
+    assert world.proxy.put(f"{CONTAINER}/imported", {"X-Timestamp": "1000000000.00000"}).status == 201
+    assert (world.proxy.get(f"{CONTAINER}/o").status, world.object_status("o")) == (404, 200)
+    if first == "POST":
+        assert world.proxy.post(f"{CONTAINER}/o").status == 404
+    world.resend()
+    assert (world.object_status("o"), world.listed()) == (404, [("imported", 0)])
+    assert world.proxy.get(f"{CONTAINER}/imported").status == 200
 
 
 @pytest.mark.parametrize(
