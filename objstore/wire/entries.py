@@ -21,6 +21,7 @@ A client's PUT or DELETE of an entry is checked against the whole key:
     > X-Backend-Objstore-Keyed: yes
     < 409  X-Backend-Timestamp                                for a PUT, the position that a retry must exceed
            X-Backend-Objstore-Key-Promise                     for a DELETE, the promise that must be resolved first
+    < 201                                                     the row of a version is only kept as an async pending
     < X-Backend-Objstore-Removed-Marker: yes                  the DELETE has removed a delete marker
 """
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from objstore.core.entries import entry_id
 from objstore.core.errors import Conflict
 from objstore.core.http.headers import LATER
 from objstore.core.info import ADMITTED
@@ -44,9 +45,11 @@ from objstore.object.updates.container_updates import (
 )
 from objstore.storage.engine import ETAG, Absent, StoredObject
 from objstore.wire.container_update import ContainerUpdate, listing_values
+from objstore.wire.entries import KEYED
 from objstore.wire.object_change import replacement_headers
 from objstore.wire.object_lock import UNCHECKED, is_unchecked
 from objstore.wire.object_put import SAME_WRITE
+from objstore.wire.update_targets import listed
 from objstore.wire.write_identity import is_same_write
 
 
@@ -166,4 +169,9 @@ class PutHandler:
             "PUT", *path.of_object, policy_index, upload.timestamp, *row_values,
             cause=cause_of(request), admitted=headers.get(ADMITTED, ""),
         )  # fmt: skip
+        if request.header(KEYED) is not None and entry_id(row.obj) is not None:
+            # The proxy may withdraw this id. It asks for the row once the write stands.
+            self._context.updates.send(device, policy_index, queued)
+            self._context.updates.keep(device, policy_index, row, replicas)
+            return listed([False] * len(replicas.targets))
         return self._context.updates.send(device, policy_index, [*queued, RowUpdate(row, replicas)], is_again=is_again)

@@ -18,6 +18,7 @@ from itertools import cycle
 
 from objstore.core.http.headers import title
 from objstore.peers.exchange import BackendRequest
+from objstore.wire.entries import KEYED
 from objstore.wire.update_targets import FOOTERS, UpdateTarget, decode, encode
 
 
@@ -56,7 +57,7 @@ def takeover_request(request: BackendRequest, footers: dict[str, str], etag: str
     kept = [item for item in request.headers if not item[0].startswith(_OF_THE_BODY) and item[0] not in _NOT_REPEATED]
     targets = [(name.replace("X-Objstore-", "X-", 1), value) for name, value in footers.items()]
     if etag:
-        targets.append(("Etag", etag))
+        targets += [("Etag", etag), *(item for item in request.headers if item[0] == title(KEYED))]
     return BackendRequest(request.method, request.path, [*kept, *targets, ("Content-Length", "0")])
 
 

@@ -34,7 +34,7 @@ from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.update.batch import UpdateBatch
 from objstore.object.passes.update.oldest import OldestPending
 from objstore.object.passes.update.outlived import OutlivedWrites
-from objstore.object.passes.update.plan import UpdateDecision, container_of, decide, groups
+from objstore.object.passes.update.plan import UpdateDecision, container_of, decide, groups, is_held
 from objstore.object.passes.update.resend import ResendRowsJob, RowResender
 from objstore.object.passes.update.settings import ObjectUpdaterSettings
 from objstore.object.passes.update.unreported import UnreportedRows
@@ -209,7 +209,8 @@ class ObjectUpdater:
             )
         for unread in window.unreadable:
             yield UnreadableUpdatesJob(unread.path, device, unread.reason)
-        for number, (path, rows) in enumerate(groups(window.waiting)):
+        now_s = self.clock.now().seconds
+        for number, (path, rows) in enumerate(groups(row for row in window.waiting if not is_held(row, now_s))):
             if scope.partitions is None or scope.has_partition(self._partition(self.ring(), path)):
                 yield SendRowsJob(f"{base}/{path}#{number}", device, policy_index, path, rows)
 

@@ -6,8 +6,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 
+from objstore.core.entries import entry_id
 from objstore.core.errors import BadRequest
 from objstore.object.updates.delivery import MAX_ROWS
+from objstore.object.updates.held_rows import HOLD_S
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.outbox.pending_scan import AsyncPending
 from objstore.wire.container_update import UNSHARDED, ContainerUpdate, Redirect, decode
@@ -18,6 +20,12 @@ from objstore.wire.shard_range import may_hold_rows
 def container_of(update: DeferredUpdate) -> str:
     """Returns the account/container of the database that currently receives the row."""
     return update.container_path or f"{update.account}/{update.container}"
+
+
+def is_held(row: AsyncPending, now_s: float) -> bool:
+    """Returns whether a row is that of a new version, whose proxy may still withdraw its id."""
+    is_version = row.update.op == "PUT" and entry_id(row.update.obj) is not None
+    return is_version and abs(now_s - row.timestamp.seconds) < HOLD_S
 
 
 def groups(waiting: Iterable[AsyncPending]) -> list[tuple[str, tuple[AsyncPending, ...]]]:
