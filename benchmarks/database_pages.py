@@ -15,10 +15,10 @@ from collections.abc import Callable
 
 from objstore.container.template import ContainerTemplate
 from objstore.core.listing import Selection
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
-from objstore.db.merge import ObjectRow
 from objstore.db.rows import merge_object_rows
 from objstore.runtime.disk.fs import Fs
 

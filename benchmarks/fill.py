@@ -23,6 +23,7 @@ from pathlib import Path
 
 from objstore.cluster.directory import DEVICE, ClusterDirectory
 from objstore.config.cluster import load_cluster
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
 from objstore.db import on_disk
 from objstore.db.account import broker
@@ -30,7 +31,7 @@ from objstore.db.connection import connect
 from objstore.db.container import broker as container
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
-from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.db.merge import ContainerRow
 from objstore.db.rows import merge_container_rows, merge_object_rows
 from objstore.db.sync_points import INCOMING, max_row, raise_sync_points
 from objstore.replication.in_sync_cache import InSyncCache

@@ -27,8 +27,10 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from objstore.http.client.api import ConnectionPool, request
-from objstore.http.server.listener import Server, ServerLimits
+from objstore.http.client.api import request
+from objstore.http.client.pool import ConnectionPool
+from objstore.http.server.limits import ServerLimits
+from objstore.http.server.listener import Server
 from objstore.runtime import green
 from tests.support.identities import OPEN
 

@@ -25,7 +25,8 @@ from pathlib import Path
 
 from benchmarks.object_server import Bench
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.api import ConnectionPool, chunk_head
+from objstore.http.client.pool import ConnectionPool
+from objstore.http.protocol.framing import chunk_head
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.runtime.checksum import crc32c, crc_text

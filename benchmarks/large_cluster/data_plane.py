@@ -21,7 +21,7 @@ from pathlib import Path
 from benchmarks.large_cluster.figures import Figures
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import SyncStateStore
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.readiness import ReadinessQuestion
 from objstore.http.wsgi.response import Response

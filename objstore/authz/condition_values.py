@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 
 from objstore.authz.access_keys import CredentialSession
 from objstore.authz.iam.principal import IamPrincipal
-from objstore.authz.operation import NULL_VERSION_MARK, S3Request, Values, copy_source_value
+from objstore.authz.operation import S3Request, Values, copy_source_value
 from objstore.authz.policy.condition_keys import COPY_SOURCE, CREATES_OBJECT, EXISTING_TAG, applies_to
 from objstore.authz.policy.conditions import Synonyms
 from objstore.authz.policy.document import ANONYMOUS
@@ -22,14 +22,14 @@ from objstore.authz.s3_acl import arn_of
 from objstore.core.entries import stored_name
 from objstore.core.imported_ids import imported_id
 from objstore.core.object_tags import stored_tags
-from objstore.core.version_names import VERSION_ID
-from objstore.http.server.gateways import TLS_VERSION
+from objstore.core.version_names import NULL_MARK, VERSION_ID
 from objstore.http.wsgi.environ import (
     COPY_SOURCE_SYNONYMS,
     IS_FORM_UPLOAD,
     REGION,
     S3_REQUEST,
     SESSION,
+    TLS_VERSION,
     Environ,
     client_path_of,
 )
@@ -88,7 +88,7 @@ class ConditionValues:
         """The operation has the id that the client has sent, which may be the null version's timestamp."""
         path = client_path_of(self.environ)
         name = "" if path is None else path.obj or ""
-        return stored_name(name) != name or NULL_VERSION_MARK in self.stored()
+        return stored_name(name) != name or NULL_MARK in self.stored()
 
     @property
     def user(self) -> str | None:

@@ -44,7 +44,7 @@ from objstore.authz.policy.actions import (
 )
 from objstore.authz.policy.admin_actions import for_admin_actions
 from objstore.authz.policy.document import AccessPolicy, PolicyRequest, PolicyStatement
-from objstore.authz.policy.identity_policy import S3_ARN
+from objstore.authz.policy.void_statements import S3_ARN
 from objstore.authz.reasons import (
     BOUNDARY,
     BUCKET_ACL,
@@ -56,7 +56,6 @@ from objstore.authz.reasons import (
     PolicyRefusal,
 )
 from objstore.authz.request_parser import named_version, operation_of
-from objstore.authz.request_parser import visible_container as visible_container
 from objstore.authz.s3_acl import Grants, owner_of
 from objstore.core.entries import entry_name
 from objstore.core.errors import BadRequest

@@ -15,7 +15,6 @@ from typing import NamedTuple
 from objstore.authz.policy.condition_keys import IF_MATCH, IF_NONE_MATCH, REQUEST_TAG, REQUEST_TAG_KEYS
 from objstore.core.http.conditional import entity_tags
 from objstore.core.object_lock import VersionLock
-from objstore.core.version_names import NULL_MARK
 
 Values = Mapping[str, tuple[str, ...]]
 """Values by condition key, in lower case."""
@@ -23,8 +22,6 @@ PRECONDITIONS = "objstore.preconditions"
 """The environ key of the precondition_values() of a write whose preconditions are a callback instead of headers."""
 SNAPSHOT_ALIAS = "objstore.snapshot_alias"
 """The environ key of (bucket, name of its snapshot as a bucket) in a request that reads that snapshot."""
-NULL_VERSION_MARK = NULL_MARK
-"""A header of a stored version whose id is `null` to S3, although the Swift API names it by its timestamp."""
 _DAY_MS = 86_400_000
 
 

@@ -16,19 +16,6 @@ OK = 0
 FAILED = 1
 USAGE = 2
 INTERRUPTED = 130
-__all__ = [
-    "EX_CONFIG",
-    "FAILED",
-    "INTERRUPTED",
-    "OK",
-    "USAGE",
-    "CommandError",
-    "JsonReport",
-    "Terminal",
-    "read_confirmation",
-    "stop_writing",
-    "decode_input",
-]
 
 
 class CommandError(Exception):

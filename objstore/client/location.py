@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.core.segment_names import segments_container as segments_container
+from objstore.core.segment_names import segments_container
 
 S3_SCHEME = "s3://"
 SCHEME = "objstore:"

@@ -17,7 +17,7 @@ from objstore.core.http.headers import title
 from objstore.core.names import BackendPath, quoted, text_of
 from objstore.db.container.broker import ContainerStat
 from objstore.db.container.shards import is_root
-from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
+from objstore.http.client.errors import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.peers.unresponsive import UnresponsiveServers

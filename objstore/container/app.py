@@ -24,8 +24,9 @@ from objstore.container.shard_copy import ShardCopier
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.db.container.broker import KIND
 from objstore.dbserver.server import DatabaseServer
-from objstore.http.client.api import ConnectionPool, request
+from objstore.http.client.api import request
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response

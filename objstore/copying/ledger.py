@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 from objstore.copying.stores import SourceUnavailable
 from objstore.core.errors import DomainError
-from objstore.http.client.api import PeerError
+from objstore.http.client.errors import PeerError
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 

@@ -6,31 +6,7 @@ Expected outcomes are returned as values. An error from this module ends the req
 
 from __future__ import annotations
 
-from objstore.core.timestamp import InvalidTimestamp, Timestamp
-
-__all__ = [
-    "STORE_FULL",
-    "BadRequest",
-    "BodyTooLarge",
-    "ClientDisconnected",
-    "ClientTooSlow",
-    "Conflict",
-    "Corrupt",
-    "Damaged",
-    "DeviceUnavailable",
-    "DomainError",
-    "DriveFull",
-    "InsufficientStorage",
-    "InvalidName",
-    "InvalidTimestamp",
-    "LockTimeout",
-    "LostPromise",
-    "NameCollision",
-    "NotFound",
-    "Promised",
-    "UnknownPolicy",
-    "EtagMismatch",
-]
+from objstore.core.timestamp import Timestamp
 
 STORE_FULL = (
     "The store is full. Delete objects or add drives, and then try again. "

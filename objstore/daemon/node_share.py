@@ -13,8 +13,9 @@ import hashlib
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
 
-from objstore.http.client.api import ConnectionPool, PeerError
+from objstore.http.client.errors import PeerError
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.ring.model import Ring
 from objstore.runtime.net.interfaces import local_addresses
 

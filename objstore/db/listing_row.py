@@ -14,8 +14,9 @@ from functools import lru_cache
 from typing import Any
 
 from objstore.core.entries import null_position
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode
-from objstore.db.merge import BYTES, ObjectRow, parameters_of, split_bytes
+from objstore.db.merge import BYTES, parameters_of, split_bytes
 from objstore.runtime.disk.sql import Connection
 
 _STORED_TIME = (

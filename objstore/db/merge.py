@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from objstore.core.object_row import ObjectRow as ObjectRow
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp, decode, encode, mark_of, with_mark
 
 _PLAIN_LENGTH = 16

@@ -17,7 +17,6 @@ from objstore.core.change_tokens import TOKEN_BYTES, UNSTABLE
 from objstore.core.part_power import overlapping, partition_at
 from objstore.db import location as directories
 from objstore.db.location import Location
-from objstore.db.location import is_hash as is_hash
 from objstore.db.pending import journal
 from objstore.runtime.disk.change_tokens import change_token_of
 

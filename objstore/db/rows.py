@@ -10,11 +10,12 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Any
 
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import InvalidTimestamp
 from objstore.db.connection import chexor_all
 from objstore.db.container import current, imported_ids, seals
 from objstore.db.container.moved import read_spans_policies
-from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_object, merge_objects
+from objstore.db.merge import ContainerRow, merge_container, merge_object, merge_objects
 from objstore.runtime.disk.sql import Connection
 
 MANY = 100

@@ -2,19 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = [
-    "BLACKLISTED",
-    "CLIENT_CLOSED_REQUEST",
-    "HTTPStatus",
-    "KNOWN",
-    "RATE_LIMITED",
-    "SLOW_DOWN_LINE",
-    "TOO_MANY_BACKEND_REQUESTS",
-    "is_success",
-    "reason",
-    "status_line",
-]
-
 
 class HTTPStatus:
     """The codes in use, named as in the standard library's enum.

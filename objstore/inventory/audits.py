@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from objstore.core.errors import BadRequest, Corrupt, NotFound
+from objstore.core.object_row import ObjectRow
 from objstore.db import metadata as meta
 from objstore.db.connection import is_read_failure
 from objstore.db.container import broker as container
@@ -22,7 +23,6 @@ from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit, recount, shows_damage
 from objstore.db.maintenance.repair import merge_before_audit, repair
 from objstore.db.maintenance.validation import STAT_TABLES, settings_problem
-from objstore.db.merge import ObjectRow
 from objstore.db.pending.records import checked_number, checked_text
 from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.handler import BUDGET_S

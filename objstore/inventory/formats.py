@@ -33,8 +33,8 @@ from objstore.db.maintenance.lowering import lower_drive
 from objstore.db.stat_times import valid_time
 from objstore.db.sync_points import max_row
 from objstore.dbserver.server import DatabaseServer
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.client.refusals import PeerRefusals
 from objstore.http.status import HTTPStatus
 from objstore.inventory.handler import BUDGET_S

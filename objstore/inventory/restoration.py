@@ -9,6 +9,7 @@ from typing import Any
 
 from objstore.core.errors import BadRequest, Corrupt, NotFound
 from objstore.core.listing import Selection
+from objstore.core.object_row import ObjectRow
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode, mark_of, with_mark
 from objstore.db import losses
@@ -21,7 +22,6 @@ from objstore.db.container.shard_files import initialize_shard
 from objstore.db.damage import Loss, marker_name
 from objstore.db.database import Database, ReadFailed
 from objstore.db.location import ACCOUNTS
-from objstore.db.merge import ObjectRow
 from objstore.db.salvage import Value, quarantined_files, single_rows
 from objstore.db.stat_times import valid_time
 from objstore.dbserver.server import DatabaseServer

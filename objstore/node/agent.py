@@ -39,7 +39,8 @@ from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.core.usage import PERIODS
-from objstore.http.server.listener import Server, ServerLimits
+from objstore.http.server.limits import ServerLimits
+from objstore.http.server.listener import Server
 from objstore.http.transport.tls import server_context
 from objstore.http.wsgi.environ import WSGIApp
 from objstore.node import rsync_daemon

@@ -11,11 +11,12 @@ import os
 from collections.abc import Callable
 from dataclasses import replace
 
+from objstore.client.errors import ChannelError
 from objstore.cluster.agent.client import connect, is_multi_node, key_catch_up_of
 from objstore.cluster.agent.key_catch_up import TIMEOUT_S, RemovedMember
 from objstore.cluster.agent.rpc import peer_of
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.trust.channel import ChannelError, exchange
+from objstore.cluster.trust.channel import exchange
 from objstore.core.errors import DomainError
 from objstore.node.formation import in_child_process
 from objstore.runtime import green

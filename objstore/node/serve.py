@@ -25,7 +25,8 @@ from objstore.http.client.pool import ConnectionPool
 from objstore.http.protocol.head import BACKEND_LIMITS, HeadLimits
 from objstore.http.server import console_channel
 from objstore.http.server.gateways import TrustedGateways
-from objstore.http.server.listener import Server, ServerLimits
+from objstore.http.server.limits import ServerLimits
+from objstore.http.server.listener import Server
 from objstore.http.telemetry import request_counts
 from objstore.http.telemetry.request_counts import GAUGE_INTERVAL_S, RequestCounts
 from objstore.http.telemetry.request_history import RequestHistory

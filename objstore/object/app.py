@@ -11,8 +11,8 @@ from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.settings import reads
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import PACKED_BYTES_MAX, policy_directory
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.drive_probe import DriveProbeHandler
 from objstore.object.check import object_check_handler

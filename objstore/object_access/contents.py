@@ -29,6 +29,7 @@ from objstore.core.version_names import (
     NULL_MARK,
     NULL_PARAMETER,
     NULL_WRITTEN,
+    VERSION_LINK,
     WRITTEN_PARAMETER,
     is_deleted,
 )
@@ -41,11 +42,9 @@ from objstore.object_access.links import (
     EMPTY_ETAG,
     LINK_HEADERS,
     LOOP_EXTEND,
-    OVERRIDE_ETAG,
     SYS_BYTES,
     SYS_ETAG,
     SYS_TARGET,
-    VERSIONS_SYMLINK,
     RowEtags,
     row_etags,
     row_etags_of,
@@ -56,6 +55,7 @@ from objstore.object_access.request import ObjectRequest, version_of
 from objstore.object_access.subrequests import internal_environ, path_of, redirected
 from objstore.object_access.terms import as_read
 from objstore.runtime.media_types import guess_media_type
+from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import WRITTEN
 
 LINK_KEYS = (keys.CONDITION, "HTTP_X_DELETE_AT", "HTTP_X_DELETE_AFTER")
@@ -140,7 +140,7 @@ class ClientUpload:
         if not put.get("CONTENT_LENGTH"):
             return None
         etag = put.get(environ_key(SYS_ETAG)) or response.headers.get("etag", EMPTY_ETAG).strip('"')
-        etags = row_etags(put.get(environ_key(OVERRIDE_ETAG), ""))
+        etags = row_etags(put.get(environ_key(ROW_ETAG), ""))
         return StoredVersion(at, etag, int(put["CONTENT_LENGTH"]), put.get("CONTENT_TYPE", ""), etags)
 
 
@@ -172,7 +172,7 @@ class VersionLink:
         _, _, container, obj = version_of(self.key or name, version.at)
         target = {SYS_TARGET: quoted(f"{container}/{obj}"), SYS_ETAG: version.etag, SYS_BYTES: str(version.size)}
         store_link(put, target, version.row_etags)
-        for flag in (VERSIONS_SYMLINK, LOOP_EXTEND, ALLOW_RESERVED):
+        for flag in (VERSION_LINK, LOOP_EXTEND, ALLOW_RESERVED):
             put[environ_key(flag)] = "true"
         _set_content_type(put, version.content_type)
         return put
@@ -245,7 +245,7 @@ class ExactCopy:
                 put.setdefault(environ_key(NULL_WRITTEN), written)
             mark_null(put, etag)
         elif self.keeps_write_time and is_posted:
-            row = environ_key(OVERRIDE_ETAG)
+            row = environ_key(ROW_ETAG)
             put[row] = joined(put.get(row) or etag, [(WRITTEN_PARAMETER, written)])
         return put
 
@@ -258,7 +258,7 @@ def drop_origin(put: Environ) -> None:
 
 def mark_null(put: Environ, etag: str) -> None:
     """Marks the object that a PUT stores as the null version in S3. `etag` is the ETag of its body."""
-    row = environ_key(OVERRIDE_ETAG)
+    row = environ_key(ROW_ETAG)
     put[environ_key(NULL_MARK)] = "true"
     put[row] = joined(put.get(row) or etag, [(NULL_PARAMETER, put.get(environ_key(NULL_WRITTEN), "true"))])
 

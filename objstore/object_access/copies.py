@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from objstore.authz.bucket_access import OBJECT_ACL_HEADERS
 from objstore.core.encryption import ENCRYPTION_KEY
+from objstore.core.entries import BODY_OF
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK_KEY
@@ -19,14 +20,14 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.subrequest import BytesInput, SubResponse
 from objstore.object_access.contents import LINK_KEYS, ExactCopy, drop_origin, mark_null
 from objstore.object_access.errors import StoreUnavailable
-from objstore.object_access.links import OVERRIDE_ETAG
 from objstore.object_access.listing_rows import VERSION_PARAMETERS
 from objstore.object_access.request import RestoreTerms
-from objstore.object_access.shared_bodies import BODY_OF, OF_BODY
+from objstore.object_access.shared_bodies import OF_BODY
 from objstore.object_access.store import written_time
+from objstore.wire.container_update import ROW_ETAG
 
 _ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
-_ROW_KEY = environ_key(OVERRIDE_ETAG)
+_ROW_KEY = environ_key(ROW_ETAG)
 
 
 @dataclass(frozen=True, slots=True)

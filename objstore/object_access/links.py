@@ -10,7 +10,6 @@ from objstore.core.http.headers import environ_key, is_true
 from objstore.core.names import RESERVED, ClientPath, text_of
 from objstore.core.row_etag import STORAGE_CLASS, joined, split
 from objstore.core.version_names import (
-    VERSION_LINK,
     inverted_id,
     is_plain_time,
     parse_version_name,
@@ -35,8 +34,6 @@ VERSION_PATH = "x-backend-version-name"
 percent-encoded name in the versions container."""
 LOOP_EXTEND = SYSMETA + "symloop-extend"
 ALLOW_RESERVED = SYSMETA + "allow-reserved-names"
-VERSIONS_SYMLINK = VERSION_LINK
-OVERRIDE_ETAG = ROW_ETAG
 EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
 _INHERITED_PARAMETERS = ("s3_etag", "slo_etag", STORAGE_CLASS)
 RowEtags = tuple[tuple[str, str], ...]
@@ -96,7 +93,7 @@ def as_stored(headers: dict[str, str]) -> dict[str, str]:
 
 def row_etags_of(headers: Mapping[str, str]) -> RowEtags:
     """Returns the row_etags() of an object or of a link to one, given its response headers."""
-    return row_etags(headers.get(OVERRIDE_ETAG, ""))
+    return row_etags(headers.get(ROW_ETAG, ""))
 
 
 def row_etags(text: str) -> RowEtags:
@@ -115,7 +112,7 @@ def store_link(environ: Environ, stored: dict[str, str], etags: RowEtags = ()) -
         environ[environ_key(name)] = value
     row = [(name[len(SYSMETA) :].replace("-", "_"), stored[name]) for name in SHOWN_HEADERS if name in stored]
     row += etags
-    environ[environ_key(OVERRIDE_ETAG)] = joined(EMPTY_ETAG, row)
+    environ[environ_key(ROW_ETAG)] = joined(EMPTY_ETAG, row)
 
 
 def version_of_row(row: Row, container: str) -> str | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from objstore.core import entries
 from objstore.core.encryption import ENCRYPTION
+from objstore.core.entries import BODY_OF
 from objstore.core.http.conditional import parse_http_date
 from objstore.core.http.headers import name_of_pair, title
 from objstore.core.row_etag import joined, split
@@ -18,10 +19,9 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, WSGIApp, client_path_of
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_access.links import OVERRIDE_ETAG
 from objstore.object_access.subrequests import redirected
+from objstore.wire.container_update import ROW_ETAG
 
-BODY_OF = entries.BODY_OF
 SHOWN_BODY_OF = "x-backend-objstore-body-of"
 """The same in a joined response, under a name that no copy takes over."""
 OF_BODY = frozenset(
@@ -94,7 +94,7 @@ def _joined(own: SubResponse, body: SubResponse) -> SubResponse:
             name = SHOWN_BODY_OF
         elif lower == "content-type":
             value = value.partition(";swift_bytes=")[0]
-        elif lower == OVERRIDE_ETAG:
+        elif lower == ROW_ETAG:
             etag, parameters = split(value)
             value = joined(etag, [pair for pair in parameters.items() if pair[0] != BODY_OF_PARAMETER])
         if lower not in taken:

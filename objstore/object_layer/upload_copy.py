@@ -18,13 +18,13 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import ExactCopy
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.links import OVERRIDE_ETAG
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import Applied
 from objstore.object_layer.parts import PartCleanup
 from objstore.object_layer.upload_manifests import MANIFEST_BYTES_MAX, MANIFEST_FLAG
 from objstore.object_layer.uploads import UploadContainer
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire.container_update import ROW_ETAG
 
 _CONCURRENCY = 4
 
@@ -69,8 +69,8 @@ class UploadCopy:
         headers = found.headers | {"etag": etag, "content-length": str(len(body))}
         if UPLOAD_ID in headers:
             headers[UPLOAD_ID] = self._upload.id
-        if OVERRIDE_ETAG in headers:
-            headers[OVERRIDE_ETAG] = joined(etag, split(headers[OVERRIDE_ETAG])[1])
+        if ROW_ETAG in headers:
+            headers[ROW_ETAG] = joined(etag, split(headers[ROW_ETAG])[1])
         return SubResponse(found.status_line, list(headers.items()), (body,))
 
     def _copy(self, name: str) -> None:

@@ -63,7 +63,6 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.links import OVERRIDE_ETAG
 from objstore.object_access.order import Exactly
 from objstore.object_access.overwrites import guard_overwrite
 from objstore.object_access.permissions import other_object_denial, require
@@ -75,11 +74,18 @@ from objstore.object_layer.histories import stores_before_condition
 from objstore.object_layer.parts import PartCleanup, UploadedObject
 from objstore.object_layer.unused_parts import Unused
 from objstore.object_layer.upload_manifests import part_numbers
-from objstore.object_layer.upload_marks import COMMIT_S_MAX as COMMIT_S_MAX
-from objstore.object_layer.upload_marks import NOT_STORED, CompletionMark, Replacement, announce_replacement, conflict
+from objstore.object_layer.upload_marks import (
+    COMMIT_S_MAX,
+    NOT_STORED,
+    CompletionMark,
+    Replacement,
+    announce_replacement,
+    conflict,
+)
 from objstore.object_layer.upload_records import RememberedRecords
 from objstore.runtime.concurrency.bounded_map import both, bounded_map
 from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import CHANGED
 from objstore.wire.request import POLICY_INDEX
 
@@ -211,7 +217,7 @@ class StoredUpload:
         if not self.parts(most=1):  # An invented id must not cause a search of the key's versions.
             return None
         for name, headers in self._objects(etag):
-            if RESTORED_PARAMETER not in split(headers.get(OVERRIDE_ETAG, ""))[1]:
+            if RESTORED_PARAMETER not in split(headers.get(ROW_ETAG, ""))[1]:
                 return {**headers, COMPLETED_VERSION: _version_id(name, headers)}
         return None
 

@@ -20,7 +20,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.db import metadata as meta
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.loss_query import query_losses

@@ -16,8 +16,8 @@ from objstore.core.existence import Existence
 from objstore.core.hashing import HashSecrets
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.peers.clocks import agreed_time
 from objstore.peers.deletion_proof import account_existence, query_replicas

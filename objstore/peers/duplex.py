@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from urllib.parse import quote
 
-from objstore.http.client.api import LAST_CHUNK, BadResponse, PeerBroken, PeerConnection, chunk, chunk_head
+from objstore.http.client.connection import PeerConnection
+from objstore.http.client.errors import BadResponse, PeerBroken
+from objstore.http.protocol.framing import LAST_CHUNK, chunk, chunk_head
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendCaller
 from objstore.peers.failure import NodeFailure

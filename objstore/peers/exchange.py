@@ -17,9 +17,11 @@ from functools import lru_cache
 from typing import NamedTuple, Protocol, cast
 from urllib.parse import quote
 
-from objstore.http.client.api import BadResponse, PeerBroken, PeerConnection, PeerError, ResponseHead
+from objstore.http.client.connection import PeerConnection
+from objstore.http.client.errors import BadResponse, PeerBroken, PeerError
 from objstore.http.client.times_line import TimesCall
 from objstore.http.client.write_channels import RecordCall, RecordConnection, WriteChannel
+from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.http.client.api import ConnectTimedOut, PeerTimedOut
+from objstore.http.client.errors import ConnectTimedOut, PeerTimedOut
 from objstore.http.status import HTTPStatus
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.net.listen import format_address

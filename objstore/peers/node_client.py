@@ -20,7 +20,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Protocol
 
-from objstore.http.client.api import ConnectFailed, ConnectionPool, PeerBroken, PeerError, PeerTimedOut
+from objstore.http.client.errors import ConnectFailed, PeerBroken, PeerError, PeerTimedOut
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.client.write_channels import WriteChannel
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed

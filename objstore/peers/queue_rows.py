@@ -17,8 +17,8 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.container_rows import UPDATE_NOT_UNDERSTOOD

@@ -6,7 +6,8 @@ from collections import deque
 from collections.abc import Sequence
 from mmap import mmap
 
-from objstore.http.client.api import PeerBroken, chunk
+from objstore.http.client.errors import PeerBroken
+from objstore.http.protocol.framing import chunk
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.peers.sinks import Piece, UploadSink

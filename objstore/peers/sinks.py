@@ -12,7 +12,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from itertools import islice
 
-from objstore.http.client.api import PIECES_AT_MOST, PeerBroken, PeerError, PeerTimedOut
+from objstore.http.client.connection import PIECES_AT_MOST
+from objstore.http.client.errors import PeerBroken, PeerError, PeerTimedOut
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.runtime import green

@@ -20,8 +20,10 @@ import math
 from collections.abc import Callable, Hashable
 from functools import partial
 
-from objstore.http.client.api import ConnectionPool, ConnectTimedOut, PeerError, PeerTimedOut, request
+from objstore.http.client.api import request
+from objstore.http.client.errors import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.pool import ConnectionPool
 from objstore.runtime import green
 from objstore.runtime.concurrency.running_time import running_s
 

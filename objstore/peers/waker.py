@@ -12,8 +12,8 @@ from dataclasses import replace
 
 from objstore.config.cluster import Cluster
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.ring.model import ReplicaLocation, Ring

@@ -34,8 +34,8 @@ from objstore.core.errors import (
 from objstore.core.http.headers import title
 from objstore.core.names import ClientPath
 from objstore.core.quota import QuotaUnavailable
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
 from objstore.http.wsgi.environ import (
     BUCKET_NAMES,
@@ -59,6 +59,7 @@ from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error, retry_needed
 from objstore.http.wsgi.shard_maps import SHARD_MAPS
+from objstore.http.wsgi.unsent_deletions import BUCKET_REPLICATION
 from objstore.object_access.store import ObjectStore
 from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -96,7 +97,6 @@ from objstore.proxy.routing import METHODS, SERVER_PATHS, RoutingFailure, route
 from objstore.proxy.services import ProxyRings, Services
 from objstore.proxy.settings import ProxySettings
 from objstore.proxy.shards.registers import ShardMapRegisters
-from objstore.replication.buckets.service import BUCKET_REPLICATION
 from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import SystemClock

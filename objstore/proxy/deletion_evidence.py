@@ -12,7 +12,7 @@ from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.existence import ContainerProof, Existence
 from objstore.core.info import ObjectInfo
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.deletion_proof import account_existence, container_proof, query_replicas

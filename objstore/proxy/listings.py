@@ -14,8 +14,9 @@ from urllib.parse import parse_qsl, quote, urlencode
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true
 from objstore.core.listing import Selection
-from objstore.db.merge import ObjectRow
-from objstore.http.client.api import PeerError, ResponseHead
+from objstore.core.object_row import ObjectRow
+from objstore.http.client.errors import PeerError
+from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, page

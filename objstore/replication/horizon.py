@@ -31,8 +31,8 @@ from typing import Any, NamedTuple
 from objstore.daemon import recon
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import DEFERRED, PassReport
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts

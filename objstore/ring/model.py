@@ -13,8 +13,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from objstore.core.hashing import partition_of
-from objstore.core.part_power import HASH_BITS as HASH_BITS
-from objstore.core.part_power import PowerState
+from objstore.core.part_power import HASH_BITS, PowerState
 from objstore.ring.lookup import TierIndex, handoff_ids, primary_ids
 
 _PARTITIONS_REMEMBERED = 8192

@@ -19,6 +19,7 @@ from objstore.authz.operation import (
     S3Request,
     Values,
     copy_source_value,
+    lock_values,
     precondition_permissions,
     precondition_values,
     tag_values,
@@ -32,14 +33,7 @@ from objstore.core.object_lock import ON
 from objstore.http.wsgi.environ import S3_REQUEST, Environ
 from objstore.s3.auth.authentication import VerifiedSignature
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.lock_documents import (
-    BUCKET_KEY,
-    HOLD_KEY,
-    LOCK_HEADER_KEYS,
-    MODE_KEY,
-    lock_of_request,
-    lock_values,
-)
+from objstore.s3.protocol.lock_documents import BUCKET_KEY, HOLD_KEY, LOCK_HEADER_KEYS, MODE_KEY, lock_of_request
 from objstore.s3.protocol.target import S3Target
 
 _BUCKET_ACTIONS = {

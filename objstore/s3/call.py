@@ -24,8 +24,7 @@ from objstore.core.encryption import EncryptionRefused
 from objstore.core.errors import BadRequest, BodyTooLarge, Damaged, DomainError, RetryNeeded
 from objstore.core.http.headers import environ_key
 from objstore.core.http.ranges import unsatisfied
-from objstore.core.imported_ids import HAS_IMPORTED_IDS, is_foreign, shown_in
-from objstore.core.imported_ids import MISSING_VERSION as MISSING_VERSION
+from objstore.core.imported_ids import HAS_IMPORTED_IDS, MISSING_VERSION, is_foreign, shown_in
 from objstore.core.info import ContainerInfo
 from objstore.core.memo import by_name
 from objstore.core.names import quoted, wsgi_of

@@ -6,6 +6,7 @@ import logging
 
 from objstore.core.activity.redaction import abbreviated
 from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow, Damaged, RetryNeeded
+from objstore.http.s3_documents import document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
@@ -13,7 +14,6 @@ from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.minio_behaviour import MinioBehaviour
-from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import REQUEST_FIELDS, S3Error
 from objstore.s3.protocol.query import query_of
 from objstore.s3.protocol.target import S3Target

@@ -18,13 +18,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from objstore.http.s3_documents import HEAD
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.heartbeat import INTERVAL_S, HeartbeatBody
 from objstore.http.wsgi.response import Response
 from objstore.runtime import green
 from objstore.s3.failures import failure_response
-from objstore.s3.protocol.documents import HEAD
 from objstore.s3.protocol.errors import S3Error
 
 _ANNOUNCEMENT = "objstore.s3.announcement"

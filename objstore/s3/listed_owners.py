@@ -11,10 +11,10 @@ from objstore.authz.s3_acl import stored_grants
 from objstore.core.http.headers import environ_key
 from objstore.core.names import quoted
 from objstore.core.row_etag import S3_OWNER, split, with_parameters
+from objstore.http.s3_documents import element
 from objstore.s3.access.initial import owner_of_marker
 from objstore.s3.access.settings import access_of
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import element
 from objstore.wire.container_update import ROW_ETAG
 
 ACL_KEY = environ_key(OBJECT_ACL)

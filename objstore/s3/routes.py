@@ -39,8 +39,7 @@ from objstore.s3.operations import (
 )
 from objstore.s3.operations.multipart import completion, parts, uploads
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
-from objstore.s3.protocol.target import SUBRESOURCES as SUBRESOURCES
-from objstore.s3.protocol.target import S3Target
+from objstore.s3.protocol.target import SUBRESOURCES, S3Target
 from objstore.s3.website import operations as website
 
 Operation = Callable[[S3Call], Response]

@@ -20,8 +20,7 @@ from objstore.config.settings import (
     text,
 )
 from objstore.http.client.service_url import parse_url
-from objstore.s3.minio_behaviour import MINIO_DEFAULTS as MINIO_DEFAULTS
-from objstore.s3.minio_behaviour import MinioBehaviour
+from objstore.s3.minio_behaviour import MINIO_DEFAULTS, MinioBehaviour
 
 _is_domain = re.compile(r"(?:[a-z0-9][a-z0-9-]{0,62}\.){0,20}[a-z][a-z0-9-]{0,62}").fullmatch
 _is_origin = re.compile(r"[\x21-\x7e]{1,1024}").fullmatch

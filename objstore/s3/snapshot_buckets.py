@@ -15,6 +15,7 @@ from objstore.authz.operation import SNAPSHOT_ALIAS, GrantedBy, Permission
 from objstore.core.imported_ids import HAS_IMPORTED_IDS
 from objstore.core.snapshots import READS_SNAPSHOT, SnapshotRefused, alias_of, catalog_of
 from objstore.core.timestamp import ZERO
+from objstore.http.s3_documents import element
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import S3_REQUEST
 from objstore.http.wsgi.response import Response
@@ -26,7 +27,6 @@ from objstore.object_layer.imported_ids import imported_id_of
 from objstore.s3.actions import amend, s3_request
 from objstore.s3.call import S3Call, query_of_version
 from objstore.s3.operations.snapshots import in_object_layer
-from objstore.s3.protocol.documents import element
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import SUBRESOURCES, S3Target
 

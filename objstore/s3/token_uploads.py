@@ -17,6 +17,7 @@ from typing import Any
 from objstore.core.activity.actions import OBJECT, s3_action, s3_selector
 from objstore.core.activity.record import S3
 from objstore.core.uploads import UploadState
+from objstore.http.s3_documents import document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
@@ -26,7 +27,6 @@ from objstore.s3.auth.authentication import payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.operations.multipart import policy_values, uploads
 from objstore.s3.operations.multipart.upload import opened, uploads_of
-from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import S3Target
 from objstore.s3.routes import check_headers, operation_of, route_of

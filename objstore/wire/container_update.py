@@ -25,13 +25,13 @@ from typing import NamedTuple
 from urllib.parse import unquote
 
 from objstore.core.entries import listed_type
-from objstore.core.errors import BadRequest, InvalidName, InvalidTimestamp
+from objstore.core.errors import BadRequest, InvalidName
 from objstore.core.http.headers import is_true
 from objstore.core.imported_ids import ID_PARAMETER, IMPORTED_ID
 from objstore.core.info import ADMITTED
 from objstore.core.names import quoted, text_of
 from objstore.core.row_etag import with_parameters
-from objstore.core.timestamp import Timestamp, encode
+from objstore.core.timestamp import InvalidTimestamp, Timestamp, encode
 from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH
 from objstore.wire.header_values import Header, count, number, required, time
 from objstore.wire.request import POLICY_INDEX, USES_RESERVE

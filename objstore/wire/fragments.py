@@ -40,10 +40,10 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import Enum
 from typing import NamedTuple
 
-from objstore.core.errors import BadRequest, InvalidTimestamp
+from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true, title
 from objstore.core.http.ranges import ByteSpan
-from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.wire.consistency.times import ReplicaTimes, timestamp_in
 from objstore.wire.header_values import Header
 from objstore.wire.object_read import CHANGED, DURABLE, VERSIONS, WRITTEN

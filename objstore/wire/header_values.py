@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from objstore.core.errors import BadRequest, InvalidTimestamp
-from objstore.core.timestamp import Timestamp
+from objstore.core.errors import BadRequest
+from objstore.core.timestamp import InvalidTimestamp, Timestamp
 
 Header = Callable[[str], str | None]
 """Returns the value of a header, given its lower-case name, or None if it is missing."""

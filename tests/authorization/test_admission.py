@@ -25,7 +25,8 @@ from objstore.middleware.monitoring.activity.feed import RequestFeed
 from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
 from objstore.middleware.monitoring.usage import UsageMeter
 from objstore.s3.minio_extensions import table as minio
-from objstore.s3.routes import SUBRESOURCES, TABLES
+from objstore.s3.protocol.target import SUBRESOURCES
+from objstore.s3.routes import TABLES
 from tests.authorization.routes import BODY, ROUTES, Case
 from tests.support.both_apis import parsed
 from tests.support.lifecycle import LifecycleWorld

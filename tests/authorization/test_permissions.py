@@ -11,6 +11,7 @@ import pytest
 from objstore.authz.policy.aws_actions import IAM_ACTIONS
 from objstore.s3 import routes
 from objstore.s3.iam.endpoint import ACTIONS
+from objstore.s3.protocol.target import SUBRESOURCES
 from tests.authorization.permissions import IAM_RESOURCES, MENTIONED, READ_HEADERS, S3_ROWS, STS_WITHOUT_PERMISSION
 from tests.authorization.spellings import upload_id
 from tests.authorization.world import OWNER
@@ -56,7 +57,7 @@ def test_the_tables_have_every_operation():
     def route(row):
         method, target = row.request.split()
         path, _, query = target.partition("?")
-        subresources = routes.SUBRESOURCES & {each.partition("=")[0] for each in query.split("&")}
+        subresources = SUBRESOURCES & {each.partition("=")[0] for each in query.split("&")}
         return method, "service" if path == "/" else ("bucket", "object")[path.count("/") - 1], "".join(subresources)
 
     # AWS has no permissions for these extensions. test_replicas.py and test_snapshots.py check ours.

@@ -6,7 +6,7 @@ from base64 import b64encode
 
 import pytest
 
-from objstore.http.server.gateways import TLS_VERSION
+from objstore.http.wsgi.environ import TLS_VERSION
 from tests.authorization.spellings import upload_id
 from tests.authorization.test_cases import GUEST, allow, deny, policy
 from tests.authorization.world import OWNER, World

@@ -12,8 +12,8 @@ from urllib.parse import parse_qsl
 
 import pytest
 
+from objstore.core.body_checksum import SIZES
 from objstore.s3 import routes
-from objstore.s3.protocol import checksums
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.schemas import SCHEMAS, Unsupported
 from objstore.s3.protocol.target import S3Target
@@ -37,7 +37,7 @@ IMPLEMENTED = [
     (f"{NEW_OBJECT} CreateBucket PutBucketAcl PutObjectAcl", GRANTS),
     ("CreateBucket PutBucketAcl PutObjectAcl", "grant-write"),
     (f"{NEW_OBJECT} {READ} GetObjectAttributes UploadPart UploadPartCopy CompleteMultipartUpload", CUSTOMER_KEY),
-    ("PutObject UploadPart CompleteMultipartUpload", " ".join(f"checksum-{name}" for name in checksums.SIZES)),
+    ("PutObject UploadPart CompleteMultipartUpload", " ".join(f"checksum-{name}" for name in SIZES)),
     (f"{READ} PutObject CopyObject CompleteMultipartUpload DeleteObject", "if-match if-none-match"),
     (READ, "if-modified-since if-unmodified-since range checksum-mode ?partNumber ?response-cache-control"),
     (READ, "?response-content-disposition ?response-content-encoding ?response-content-language"),
@@ -103,7 +103,7 @@ def model():
 
 def test_every_operation_and_checksum_algorithm_is_known(model):
     assert model["operations"].keys() - NOT_SERVED == {operation.name for operation in OPERATIONS}
-    assert {name.lower() for name in model["checksums"]} == checksums.SIZES.keys()
+    assert {name.lower() for name in model["checksums"]} == SIZES.keys()
 
 
 def is_accounted_for(operation, name):

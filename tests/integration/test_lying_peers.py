@@ -12,7 +12,7 @@ import pytest
 
 from objstore.container.passes.reconcile.daemon import ContainerPolicies
 from objstore.container.passes.update.daemon import ContainerUpdater
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.object.passes.expire.batch import BatchExpirer
 from objstore.object.passes.update.daemon import ObjectUpdater
 from objstore.peers.account_rows import AccountRows

@@ -6,9 +6,10 @@ from itertools import permutations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp, encode
 from objstore.db.container.shards import merge_shard
-from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_object, split_bytes
+from objstore.db.merge import ContainerRow, merge_container, merge_object, split_bytes
 from objstore.db.metadata import merged
 from objstore.wire.shard_range import ShardRange
 

@@ -10,9 +10,10 @@ from hypothesis import example, given, seed, settings
 from hypothesis import strategies as st
 
 from objstore.core.errors import BadRequest
+from objstore.http.s3_documents import document
 from objstore.s3.auth.payload import AwsChunkedReader, Payload
 from objstore.s3.auth.signature_v4 import canonical_query
-from objstore.s3.protocol.documents import document, parsed
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
 from tests.s3.signing import unsigned_chunks
 from tests.support import bounds

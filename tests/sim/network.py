@@ -26,7 +26,7 @@ from typing import Any
 import eventlet
 
 from objstore.http.client import pool
-from objstore.http.client.api import ConnectFailed, ConnectTimedOut
+from objstore.http.client.errors import ConnectFailed, ConnectTimedOut
 from objstore.http.server.listener import Server
 from objstore.http.transport.stream import PlainStream, prepare
 from tests.sim.host import HOST, Process, current_process

@@ -16,7 +16,8 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
-from objstore.replication.buckets.service import BUCKET_REPLICATION, replication_of
+from objstore.http.wsgi.unsent_deletions import BUCKET_REPLICATION
+from objstore.replication.buckets.service import replication_of
 from objstore.runtime.clock import SystemClock
 from tests.support.lifecycle import LifecycleWorld
 

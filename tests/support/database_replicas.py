@@ -21,7 +21,7 @@ from objstore.db.container import broker as container
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Databases
 from objstore.db.replication.outbound import local_state
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.database_replication import DatabasePeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.replicator import DatabaseReplicationOptions, DatabaseReplicator

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
+from objstore.core.object_row import ObjectRow
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import Timestamp
 from objstore.db import on_disk
@@ -19,7 +20,6 @@ from objstore.db.account.broker import AccountBroker
 from objstore.db.container import broker as container
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Databases
-from objstore.db.merge import ObjectRow
 from objstore.runtime.disk.fs import Fs
 
 SECRETS = HashSecrets(b"vector-prefix", b"vector-suffix")

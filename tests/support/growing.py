@@ -5,9 +5,9 @@ from __future__ import annotations
 from array import array
 from pathlib import Path
 
-from objstore.core.part_power import PowerState, partition_at
+from objstore.core.part_power import HASH_BITS, PowerState, partition_at
 from objstore.ring.formats.ring_file import load, save
-from objstore.ring.model import HASH_BITS, Ring, RingHeader
+from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.engine import Absent
 from objstore.storage.files.engine import DiskEngine

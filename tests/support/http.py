@@ -10,7 +10,8 @@ from types import ModuleType
 
 import pytest
 
-from objstore.http.server.listener import Server, ServerLimits
+from objstore.http.server.limits import ServerLimits
+from objstore.http.server.listener import Server
 from objstore.http.wsgi.environ import WSGIApp
 from objstore.runtime import green
 from objstore.runtime.net.resolver import SocketAddress

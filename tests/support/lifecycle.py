@@ -15,7 +15,7 @@ from objstore.container.passes.lifecycle.discovery import BucketDiscovery
 from objstore.container.passes.lifecycle.removal import LifecycleRemover
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
 from objstore.daemon.pass_ import EVERYTHING
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.formats.ring_file import load

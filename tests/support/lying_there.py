@@ -17,7 +17,7 @@ from objstore.config.cluster import Cluster, load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.db.merge import split_bytes
 from objstore.erasure.header import BadFragment
-from objstore.middleware.objects.slo.headers import OVERRIDE_ETAG, SLO_ETAG
+from objstore.middleware.objects.slo.headers import SLO_ETAG
 from objstore.replication.fragments.rebuild import decoder_for
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Device, Ring
@@ -29,6 +29,7 @@ from objstore.storage.files.audit import examine
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.replicas import AuditFailure, DamagedObject
 from objstore.storage.resolve import hash_parts, resolve, versions_of
+from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH
 from tests.support.drive_objects import DriveObjects, hash_directories, listed
 
@@ -236,7 +237,7 @@ def _judged(open_replica: Callable[[], StoredObject | Absent], scheme: ErasureSc
             etag, size, problem = headers[OBJECT_ETAG], int(headers[OBJECT_LENGTH]), _archive_problem(found, scheme)
         content_type = headers.get("content-type", "")
         _, joined_size = split_bytes(content_type)
-        row = int(joined_size or size), headers.get(OVERRIDE_ETAG, etag)
+        row = int(joined_size or size), headers.get(ROW_ETAG, etag)
         shown = headers.get(SLO_ETAG, etag)
         return Body(found.address.name, etag, size, content_type, problem, shown, row, found.size)
 

@@ -21,7 +21,7 @@ from objstore.core.names import wsgi_of
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.db.container.broker import KIND
 from objstore.db.database import Databases
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.environ import RESELLER
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.moves import MOVES

@@ -17,7 +17,7 @@ from __future__ import annotations
 import socket
 from dataclasses import dataclass, field, replace
 
-from objstore.http.client.api import ConnectFailed, PeerBroken, PeerTimedOut
+from objstore.http.client.errors import ConnectFailed, PeerBroken, PeerTimedOut
 from objstore.http.protocol.head import ResponseHead
 from objstore.runtime import green
 

@@ -6,7 +6,7 @@ import json
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
 from objstore.ring.model import ReplicaLocation
 from tests.support.http import running_server

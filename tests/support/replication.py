@@ -16,7 +16,7 @@ from objstore.core.limits import Limits
 from objstore.core.policy import Policies, Policy
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.server.listener import Server
 from objstore.object.app import build
 from objstore.object.passes.local_rings import LocalServer, ObjectRings

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from array import array
 
-from objstore.ring.model import HASH_BITS, Device, Ring, RingHeader
+from objstore.core.part_power import HASH_BITS
+from objstore.ring.model import Device, Ring, RingHeader
 
 
 def make_device(device_id: int = 0, *, zone: int = 1, region: int = 1, ip: str = "127.0.0.1", port: int = 6200, **more):

@@ -17,7 +17,7 @@ from objstore.container.passes.shard.settings import ContainerSharderSettings
 from objstore.container.passes.shard.shard_map import StepKind
 from objstore.container.passes.shard.steps import ShardSteps
 from objstore.daemon.pass_ import EVERYTHING, PassReport
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.shard_maps import SHARD_MAPS
 from objstore.peers.node_client import NodeClient, Timeouts

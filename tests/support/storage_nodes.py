@@ -28,6 +28,7 @@ from objstore.cluster.trust.cluster_key import KEY_FILE
 from objstore.config.cluster import TRAFFIC_KEY
 from objstore.container import account_update
 from objstore.container.app import app_factory as container_factory
+from objstore.core.part_power import HASH_BITS
 from objstore.core.traffic import TrafficMode
 from objstore.db import second_copy
 from objstore.db.pending import journal
@@ -40,7 +41,7 @@ from objstore.node.admission import is_public
 from objstore.object.app import app_factory as object_factory
 from objstore.proxy.app import app_factory as proxy_factory
 from objstore.ring.formats.ring_file import save
-from objstore.ring.model import HASH_BITS, Ring, RingHeader
+from objstore.ring.model import Ring, RingHeader
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from tests.support import idle_clock

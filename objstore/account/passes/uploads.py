@@ -49,7 +49,8 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_layer.service import uploads_for_daemon
 from objstore.object_layer.unused_parts import Unused
-from objstore.object_layer.uploads import COMMIT_S_MAX, StoredUpload, UploadContainer
+from objstore.object_layer.upload_marks import COMMIT_S_MAX
+from objstore.object_layer.uploads import StoredUpload, UploadContainer
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock

@@ -13,8 +13,8 @@ from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.login import ApiResponse
 from objstore.client.s3 import S3Client, response_document
 from objstore.core.body_checksum import HEADER, SIZES
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
-from objstore.s3.protocol.documents import Content, document
 
 _KEPT = (
     "x-amz-meta-",

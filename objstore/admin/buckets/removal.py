@@ -9,7 +9,7 @@ from objstore.client.removal_check import check_removal
 from objstore.client.s3 import S3Client, response_document
 from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob, Workers
 from objstore.core.version_names import NULL
-from objstore.s3.protocol.documents import text_in
+from objstore.http.s3_documents import text_in
 
 _CONCURRENCY = 8
 

@@ -12,8 +12,8 @@ from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.exchange import BytesBody
 from objstore.client.s3 import S3Refused, refusal_of, response_document
 from objstore.core.bucket_replication.rules import ReplicationRule, ReplicationRules
+from objstore.http.s3_documents import text_in
 from objstore.http.status import HTTPStatus, is_success
-from objstore.s3.protocol.documents import text_in
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.replication_document import render_replication_rules, replication_rules_of
 

@@ -11,7 +11,7 @@ from objstore.admin.buckets import encryption, object_lock, public_access, trash
 from objstore.client.s3 import S3Client, response_document
 from objstore.core.quota import limit_of
 from objstore.core.sizes import describe_size, parse_size
-from objstore.s3.protocol.documents import document, text_in
+from objstore.http.s3_documents import document, text_in
 
 T = TypeVar("T")
 _QUOTA = "x-container-meta-quota-bytes"

@@ -14,8 +14,8 @@ from typing import Any, NamedTuple, TypeVar
 from objstore.config.cluster import Cluster
 from objstore.core.part_power import partition_at
 from objstore.core.policy import policy_directory
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts

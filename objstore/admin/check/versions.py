@@ -10,6 +10,7 @@ from typing import NamedTuple
 from urllib.parse import unquote
 
 from objstore.core.entries import (
+    BODY_OF,
     HAS_ENTRIES,
     entry_id,
     entry_name,
@@ -33,7 +34,6 @@ from objstore.core.version_names import (
     version_name,
     versions_container,
 )
-from objstore.object_access.shared_bodies import BODY_OF
 from objstore.object_layer.legacy import container_named
 
 HEADERS = (LINK_TARGET, VERSION_LINK, NULL_WRITTEN, BODY_OF)

@@ -39,7 +39,7 @@ from objstore.daemon.settings import LOW_CPU_SETTINGS
 from objstore.middleware.encryption.root_secrets import SECRET_BYTES_MIN
 from objstore.proxy.register import RegisterUnavailable
 from objstore.runtime.process import lock
-from objstore.s3.settings import MINIO_DEFAULTS
+from objstore.s3.minio_behaviour import MINIO_DEFAULTS
 
 HIDDEN = "(secret)"
 _VALUE_MAX = 4096

@@ -16,7 +16,6 @@ from objstore.admin.reports.moves import Drive, left_to_move
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import SMALL_CLUSTER_NODES
 from objstore.cluster.health.availability import DrivePlace
-from objstore.cluster.health.diagnosis import STEPS as STEPS  # This name is public here too.
 from objstore.cluster.health.diagnosis import step_for
 from objstore.cluster.health.rules import DriveSnapshot, HealthProblem
 from objstore.cluster.local.servers import recon_directories, scan_servers

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from objstore.admin.site.store import SiteError
 from objstore.client import site_messages
-from objstore.client.site_messages import Message as Message
+from objstore.client.site_messages import Message
 from objstore.config.site import SitePairing
 
 TOKEN_PREFIX = "objstore-site-"

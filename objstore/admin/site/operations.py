@@ -10,12 +10,12 @@ from contextlib import closing
 from dataclasses import asdict
 from typing import Any
 
-from objstore.admin.site.channel import Message
 from objstore.admin.site.handover import CATCH_UP_S, TIMEOUT_ADVICE, Handover
 from objstore.admin.site.objects import SiteObjects
 from objstore.admin.site.pairing import answer_invited, invite, join, leave, unpair
 from objstore.admin.site.status import describe, lacking_text, moment
 from objstore.admin.site.store import SiteError, SiteReport, SiteStore, change_pairing, read_pairing
+from objstore.client.site_messages import Message
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, SitePairing

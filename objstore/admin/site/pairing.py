@@ -14,12 +14,13 @@ from urllib.parse import urlsplit
 from objstore.admin.configuration.credentials import is_credential
 from objstore.admin.site import channel
 from objstore.admin.site.buckets import ID_FIELD, NAME_FIELD, AccountItems, BucketItems, with_short_account
-from objstore.admin.site.channel import Message, SiteToken
+from objstore.admin.site.channel import SiteToken
 from objstore.admin.site.identities import ConfigurationItem, IamItems
 from objstore.admin.site.ledger import SHARD_COUNT
 from objstore.admin.site.safeguards import ENCRYPTS_ALL, cluster_safeguards, take_over_encryption
 from objstore.admin.site.store import SiteError, SiteStore, change_pairing, read_pairing
 from objstore.authz.built_in_users import BUILT_IN_USERS
+from objstore.client.site_messages import Message
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, JOINING, LEAVING, STANDBY, SitePairing

@@ -16,11 +16,12 @@ from objstore.admin import journal
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.operations import new_key
 from objstore.admin.users.user_file import NewUser, UserError, UserFile, locked
+from objstore.authz.built_in_users import CLUSTER_OWNER
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
 from objstore.middleware.auth.tempauth import root_keys
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
-from objstore.middleware.auth.tempauth.access_keys import CLUSTER_OWNER, KeyPair, cluster_key
+from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key
 from objstore.middleware.auth.tempauth.users import ADMIN
 from objstore.runtime.disk.fs import Fs
 

@@ -19,8 +19,7 @@ from objstore.authz.policy import document
 from objstore.authz.policy.aws_actions import OF_IDENTITIES, OF_TRUST
 from objstore.authz.policy.conditions import ConditionKeys, check_variables
 from objstore.authz.policy.document import UNREADABLE, AccessPolicy, PolicyPatterns, PolicyStatement
-from objstore.authz.policy.void_statements import S3_ARN as S3_ARN
-from objstore.authz.policy.void_statements import PolicyScope, check_effective
+from objstore.authz.policy.void_statements import S3_ARN, PolicyScope, check_effective
 from objstore.core.errors import BadRequest
 
 _ARN = re.compile(r"arn:[^:]+:([^:]+):([^:]*):(.*)", re.DOTALL)

@@ -25,10 +25,11 @@ from objstore.cli.cluster.console_login import console_of
 from objstore.cli.cluster.status import table
 from objstore.cli.environment import value_of
 from objstore.cli.objects.remote import printable
-from objstore.cli.terminal import EX_CONFIG, FAILED, OK, USAGE, CommandError, Terminal
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import read_server
 from objstore.cluster.strict_json import Fields
+from objstore.config.errors import EX_CONFIG
 from objstore.config.server import ROLE_PORTS
 from objstore.config.shipped_files import shipped_directory
 from objstore.core.account_names import short_account

@@ -32,7 +32,7 @@ from objstore.cli.cluster.options import (
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.cluster.options.initial_buckets import BucketCreation, InitialBucket, StartStep
 from objstore.cli.cluster.ring_changes import as_command_errors
-from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
+from objstore.cli.terminal import OK, CommandError, Terminal
 from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
 from objstore.cluster.etc_checksums import damaged_files
 from objstore.cluster.local.servers import ServerFile
@@ -41,7 +41,7 @@ from objstore.cluster.recovery.kms_key import FILE_NAME as KMS_FILE
 from objstore.cluster.setup import addresses, console_file, linked_drives
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError
-from objstore.config.errors import ConfigError
+from objstore.config.errors import EX_CONFIG, ConfigError
 from objstore.config.inifile import IniEntry
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.node import (

@@ -8,7 +8,6 @@ from datetime import datetime
 from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.cluster.local.servers import ServerFile
-from objstore.runtime.net.server_certificate import WARN_BEFORE as WARN_BEFORE
 from objstore.runtime.net.server_certificate import UnusableCertificate, load_pair, read_certificate
 
 

@@ -21,12 +21,12 @@ from objstore.cli.objects.bucket_convert import format_fields, format_text
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.errors import ClientError, RequestRefused, Stopped
-from objstore.client.location import segments_container
 from objstore.client.s3 import S3Client, S3Refused
 from objstore.client.transfer.workers import JobStatus
 from objstore.core.format_conversion import NATIVE, SWIFT
+from objstore.core.segment_names import segments_container
 from objstore.core.sizes import describe_size
-from objstore.s3.protocol.documents import document
+from objstore.http.s3_documents import document
 
 EXAMPLE = """\
 example:

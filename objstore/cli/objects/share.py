@@ -17,10 +17,11 @@ from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.location import RemoteLocation, segments_container
+from objstore.client.location import RemoteLocation
 from objstore.core.account_names import short_account
 from objstore.core.bucket_naming import HEADER as NAMING_HEADER
 from objstore.core.bucket_naming import Naming
+from objstore.core.segment_names import segments_container
 
 EXAMPLE = """\
 example:

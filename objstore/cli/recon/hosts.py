@@ -16,8 +16,10 @@ from pathlib import Path
 from objstore.cluster.trust.live_traffic import LiveTraffic
 from objstore.config.errors import ConfigError
 from objstore.core.traffic import TrafficPolicy
-from objstore.http.client.api import ConnectionPool, PeerError, request
+from objstore.http.client.api import request
+from objstore.http.client.errors import PeerError
 from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green

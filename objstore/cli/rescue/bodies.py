@@ -15,10 +15,10 @@ from urllib.parse import unquote
 
 from objstore.cli.rescue.catalog import FoundObject, NotRescued, RescueCatalog
 from objstore.cli.rescue.stored_bodies import copy_stored, stored_etag, stored_size
+from objstore.core.entries import BODY_OF
 from objstore.core.names import RESERVED
 from objstore.core.stubs import Stub
 from objstore.core.version_names import inverted_id
-from objstore.object_access.shared_bodies import BODY_OF
 from objstore.storage.metadata_merge import MANIFEST
 from objstore.wire.fragments import is_fragment_header
 

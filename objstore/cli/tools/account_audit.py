@@ -26,7 +26,8 @@ from objstore.config.cluster import load_cluster
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.policy import policy_directory
-from objstore.http.client.api import ConnectionPool, PeerError
+from objstore.http.client.errors import PeerError
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.audit.archive import ArchiveChecker
 from objstore.peers.shard_lookup import ShardLookup, ShardsUnknown

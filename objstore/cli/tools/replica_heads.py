@@ -9,8 +9,10 @@ from urllib.parse import urlsplit
 
 from objstore.cli.recon.hosts import sanitize_text
 from objstore.cluster.trust.live_traffic import LiveTraffic
-from objstore.http.client.api import ConnectionPool, PeerError, request
+from objstore.http.client.api import request
+from objstore.http.client.errors import PeerError
 from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.pool import ConnectionPool
 from objstore.runtime import green
 
 TIMEOUT_S = 10.0

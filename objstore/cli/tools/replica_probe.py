@@ -17,8 +17,8 @@ from objstore.core.http.headers import title
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
 from objstore.core.policy import policy_directory
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts

@@ -10,6 +10,7 @@ import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from objstore.client.errors import ChannelError
 from objstore.cluster.agent.authority import request_certificates
 from objstore.cluster.agent.key_catch_up import KeyCatchUp
 from objstore.cluster.agent.rpc import (
@@ -35,7 +36,7 @@ from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.state.ring_pack import BYTES_MAX, unpacked
 from objstore.cluster.strict_json import Fields
-from objstore.cluster.trust.channel import AgentPeer, ChannelError
+from objstore.cluster.trust.channel import AgentPeer
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs

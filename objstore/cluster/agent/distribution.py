@@ -17,6 +17,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cached_property
 
+from objstore.client.errors import ChannelError
 from objstore.cluster.agent.rpc import PUSH_S, AgentRefused, AgentRpc, peer_of
 from objstore.cluster.fan_out import AT_ONCE, SMALL_CLUSTER_NODES, ParallelCaller, call_each
 from objstore.cluster.rebalance.coordinator import ForeignRing, RingCoordinator
@@ -36,7 +37,6 @@ from objstore.cluster.state.node_state import (
 from objstore.cluster.state.ring_install import InstalledRings, RingState
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.state.ring_pack import packed
-from objstore.cluster.trust.channel import ChannelError
 from objstore.cluster.trust.cluster_key import ClusterKey, KeyVersion, key_body
 from objstore.cluster.trust.signature import SharedBody
 from objstore.core.errors import DomainError

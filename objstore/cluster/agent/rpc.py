@@ -14,6 +14,7 @@ from functools import lru_cache
 from heapq import nlargest
 from pathlib import PurePath
 
+from objstore.client.errors import ChannelError
 from objstore.client.exchange import BoundedResponse
 from objstore.cluster.fan_out import AT_ONCE, call_each
 from objstore.cluster.rebalance.local_drives import DriveInspection, inspection_of
@@ -24,7 +25,7 @@ from objstore.cluster.state.node_state import ClusterView, NodeState, node_state
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.state.ring_pack import BYTES_MAX, unpacked
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.cluster.trust.channel import AgentPeer, ChannelError, exchange
+from objstore.cluster.trust.channel import AgentPeer, exchange
 from objstore.cluster.trust.signature import signed
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus, is_success

@@ -41,7 +41,7 @@ from objstore.cluster.agent.rpc import (
 )
 from objstore.cluster.agent.succession import Succession
 from objstore.cluster.configuration.agreement import local_summary
-from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
 from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.health.convergence import Convergence
@@ -716,14 +716,12 @@ def own_membership(etc: Path, fs: Fs) -> tuple[Membership, str]:
     CertificateError."""
     members = members_file.read(etc)
     if members is None:
-        raise MembersError(
-            f"{etc / members_file.FILE_NAME} is missing, so this directory is not a node of a multi-node cluster"
-        )
+        raise MembersError(f"{etc / MEMBERS_FILE} is missing, so this directory is not a node of a multi-node cluster")
     fingerprint = certificate.own_fingerprint(etc)
     me = members.by_fingerprint(fingerprint)
     if me is None:
         raise MembersError(
-            f"{etc / members_file.FILE_NAME}: this node is not a member of the cluster; to add it again, empty its "
+            f"{etc / MEMBERS_FILE}: this node is not a member of the cluster; to add it again, empty its "
             "drives, delete the directory and run: objstore join"
         )
     return Membership(etc, me.id, fs, members), fingerprint

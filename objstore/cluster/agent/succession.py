@@ -15,6 +15,7 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
+from objstore.client.errors import ChannelError
 from objstore.cluster.agent.rpc import PUSH_S, AgentRpc, peer_of
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state.members import Members, MembersError
@@ -31,7 +32,7 @@ from objstore.cluster.state.ring_manifest import (
 )
 from objstore.cluster.state.ring_pack import BYTES_MAX
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.cluster.trust.channel import AgentPeer, ChannelError
+from objstore.cluster.trust.channel import AgentPeer
 from objstore.core.errors import DomainError
 from objstore.ring.builder.file import load_builder
 from objstore.runtime.disk import presence

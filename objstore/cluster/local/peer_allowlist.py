@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
 from pathlib import Path
 
+from objstore.cluster.directory import MEMBERS_FILE
 from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.state import members
 from objstore.cluster.state.members import MembersError
@@ -137,7 +138,7 @@ class PeerAllowlist:
             self._is_reloading = False
 
     def _read_changed(self) -> None:
-        sources = [*presence.matching(self._swift_dir, f"*{RING_SUFFIX}"), self._swift_dir / members.FILE_NAME]
+        sources = [*presence.matching(self._swift_dir, f"*{RING_SUFFIX}"), self._swift_dir / MEMBERS_FILE]
         present = {path.name: path for path in sources if presence.exists(path)}
         for name, path in present.items():
             signature = _signature(path)

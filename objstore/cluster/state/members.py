@@ -29,7 +29,6 @@ from objstore.core.errors import DomainError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, format_address
 
-FILE_NAME = MEMBERS_FILE
 NODES_MAX = 1000
 HOST_MAX = 253
 BYTES_MAX = 1 << 20
@@ -240,7 +239,7 @@ def parse(data: bytes, what: str = "members") -> Members:
 
 def read(etc: Path) -> Members | None:
     """Reads a directory's members file, or returns None if it has none and so runs no agent. Raises MembersError."""
-    path = etc / FILE_NAME
+    path = etc / MEMBERS_FILE
     try:
         data = path.read_bytes()
     except FileNotFoundError:
@@ -252,7 +251,7 @@ def read(etc: Path) -> Members | None:
 
 def write(etc: Path, members: Members, fs: Fs) -> None:
     """Writes the members file atomically and durably."""
-    fs.replace_file(str(etc / FILE_NAME), members.to_json())
+    fs.replace_file(str(etc / MEMBERS_FILE), members.to_json())
 
 
 def member_of(fields: Fields) -> ClusterMember:

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from objstore.cluster.state import members as files
-from objstore.cluster.state.members import ClusterMember, Members, MembersError
+from objstore.cluster.state.members import ClusterMember, Members
 from objstore.core.errors import DomainError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address
@@ -114,6 +114,3 @@ class Membership:
 
 def _shown(members: Members) -> str:
     return f"term {members.term} version {members.version}"
-
-
-__all__ = ["Membership", "MembersError", "MembersRefused", "NotCoordinator", "SplitBrain"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
+from objstore.cluster.directory import MEMBERS_FILE
 from objstore.cluster.state import members
 from objstore.runtime.net.listen import Address
 
@@ -26,7 +27,7 @@ class NodeIds:
         """Returns the id of the member with a storage server at this address, or "". It costs one stat()."""
         # A single machine has no such file, and status reports one that cannot be read.
         with suppress(OSError, members.MembersError):
-            status = (self._etc / members.FILE_NAME).stat()
+            status = (self._etc / MEMBERS_FILE).stat()
             signature = status.st_ino, status.st_mtime_ns, status.st_size
             if signature != self._known[0] and (found := members.read(self._etc)) is not None:
                 ids = {(node.ip, port): node.id for node in found.nodes for port in node.ports.values()}

@@ -6,6 +6,7 @@ import time
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 
+from objstore.client.errors import ChannelError
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import DOWN_AFTER_S
@@ -13,7 +14,6 @@ from objstore.cluster.health.rules import STATE_UNKNOWN, OtherNodes, RingChange
 from objstore.cluster.state.members import Members
 from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.state.ring_manifest import InvalidManifest, read_manifest
-from objstore.cluster.trust.channel import ChannelError
 from objstore.core.errors import DomainError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, format_address

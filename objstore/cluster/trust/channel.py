@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.client.errors import ChannelError as ChannelError
+from objstore.client.errors import ChannelError
 from objstore.client.exchange import CONNECT_S, BoundedResponse, exchange_once
 from objstore.cluster.trust.certificate import client_context, is_pinned
 from objstore.runtime.net.listen import format_address

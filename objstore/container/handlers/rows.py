@@ -16,9 +16,9 @@ from objstore.container.service import ContainerService
 from objstore.core.errors import BadRequest, BodyTooLarge, DomainError, NotFound
 from objstore.core.listing import Selection
 from objstore.core.names import BackendPath, backend_path
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
 from objstore.db.container.broker import ContainerBroker
-from objstore.db.merge import ObjectRow
 from objstore.db.pending.records import object_row
 from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus

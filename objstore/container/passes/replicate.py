@@ -17,19 +17,19 @@ from functools import partial
 from objstore.config.settings import reads
 from objstore.container.passes.reconcile.daemon import ContainerPolicies
 from objstore.container.shard_upkeep import ShardUpkeep
-from objstore.core.errors import InvalidTimestamp
 from objstore.core.hashing import HashSecrets
+from objstore.core.object_row import ObjectRow
+from objstore.core.timestamp import InvalidTimestamp
 from objstore.daemon.context import DaemonContext
 from objstore.db.container import misplaced, shards
 from objstore.db.container.broker import KIND, ContainerBroker, read_info, with_last_report
 from objstore.db.container.moved import move_in
 from objstore.db.database import Database
 from objstore.db.location import Location
-from objstore.db.merge import ObjectRow
 from objstore.db.replication.outbound import LocalState
 from objstore.db.sync_points import max_row
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.databases.factory import make_replicator

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, TypeVar
 from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.errors import InsufficientStorage, NotFound
 from objstore.core.listing import Selection
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
@@ -26,7 +27,7 @@ from objstore.db.container.moved import move_in, spans_policies
 from objstore.db.database import Database, MissingStat
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import CONTAINERS, epoch_of
-from objstore.db.merge import ObjectRow, merge_objects
+from objstore.db.merge import merge_objects
 from objstore.db.pending import records
 from objstore.db.rows import merge_object_rows, merge_policies
 from objstore.db.saved_settings import read_container_settings

@@ -18,9 +18,9 @@ from collections.abc import Iterable
 from objstore.core.entries import HIDDEN_PARAMETER, entry_id
 from objstore.core.entry_bounds import is_of_bucket
 from objstore.core.names import RESERVED
+from objstore.core.object_row import ObjectRow
 from objstore.db.container import entry_sql as sql
 from objstore.db.container.moved import spans_policies
-from objstore.db.merge import ObjectRow
 from objstore.runtime.disk.sql import Connection
 
 TABLES = ("objstore_current", "objstore_entries")

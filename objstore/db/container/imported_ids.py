@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from objstore.core.imported_ids import ID_PARAMETER
-from objstore.db.merge import ObjectRow
+from objstore.core.object_row import ObjectRow
 from objstore.runtime.disk.sql import Connection
 
 _INDEX = "objstore_imported_ids"

@@ -10,6 +10,7 @@ import os
 import time
 from contextlib import closing
 
+from objstore.core.object_row import ObjectRow
 from objstore.db import page_checksums
 from objstore.db.account.schema import NO_HASH, columns
 from objstore.db.connection import connect, read_transaction, retry_while_busy
@@ -18,7 +19,6 @@ from objstore.db.container.broker import read_info
 from objstore.db.container.generations import COPIED
 from objstore.db.database import Database
 from objstore.db.location import Location
-from objstore.db.merge import ObjectRow
 from objstore.db.sync_points import OUTGOING, raise_sync_points, sync_point
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection

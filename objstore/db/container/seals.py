@@ -16,9 +16,9 @@ from typing import NamedTuple
 from objstore.core.entries import entry_id
 from objstore.core.entry_bounds import stored_bounds
 from objstore.core.names import RESERVED
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import mark_of, with_mark
 from objstore.db.container import shards
-from objstore.db.merge import ObjectRow
 from objstore.runtime.disk.sql import Connection
 
 TABLE = "objstore_seal"

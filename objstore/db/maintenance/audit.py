@@ -20,6 +20,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
+from objstore.core.object_row import ObjectRow
 from objstore.db.connection import connect, is_corrupt, pace, read_transaction, retry_while_busy
 from objstore.db.container import current, imported_ids
 from objstore.db.file_copy import has_room_for_copy, snapshot
@@ -29,7 +30,7 @@ from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance import damaged_rows, validation
 from objstore.db.maintenance.check import problem_in
 from objstore.db.maintenance.expected_schema import create_derived, drop_derived, is_old, schema_problem
-from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.db.merge import ContainerRow
 from objstore.db.sync_points import INCOMING, OUTGOING
 from objstore.runtime.concurrency.background_steps import MachineLoad
 from objstore.runtime.disk.sql import Connection

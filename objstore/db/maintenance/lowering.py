@@ -20,7 +20,7 @@ from objstore.db import losses, on_disk, second_copy
 from objstore.db.container import shards
 from objstore.db.container.broker import read_info
 from objstore.db.database import LOCK_TIMEOUT_S, Database, Databases
-from objstore.db.location import CONTAINERS, Location
+from objstore.db.location import CONTAINERS, Location, is_hash
 from objstore.db.pending import journal
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
@@ -93,7 +93,7 @@ def lower_drive(
             after = _place(location)
             if must_pause():
                 return LoweredDrive(count, after, uploads)
-    for name in filter(on_disk.is_hash, threads.read(drive, second_copy.hashes, drive, datadir)):
+    for name in filter(is_hash, threads.read(drive, second_copy.hashes, drive, datadir)):
         count += lower_database(databases.at(drive, str(partition_at(name, power)), name))
     _remove_journal(databases, drive)
     count += threads.run(drive, second_copy.remove_all, databases.fs, drive, (datadir,))

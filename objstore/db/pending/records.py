@@ -27,8 +27,9 @@ import re
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import decode
-from objstore.db.merge import ContainerRow, ObjectRow, encoded_times
+from objstore.db.merge import ContainerRow, encoded_times
 from objstore.db.pending import codec
 from objstore.db.pending.contents import read_contents
 from objstore.runtime.disk.fs import Fs

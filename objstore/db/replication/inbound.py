@@ -16,6 +16,7 @@ from functools import partial
 from itertools import count
 from typing import Any, TypeVar
 
+from objstore.core.object_row import ObjectRow
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db import metadata as meta
 from objstore.db.account import broker
@@ -26,7 +27,7 @@ from objstore.db.container.moved import move_in
 from objstore.db.container.origins import merge_copied_rows, read_origins
 from objstore.db.database import Database, MissingStat
 from objstore.db.location import ACCOUNTS, CONTAINERS
-from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.db.merge import ContainerRow
 from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.rows import merge_container_rows, merge_object_rows
 from objstore.db.stat_times import raise_time, valid_time

@@ -10,13 +10,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from objstore.core.object_row import ObjectRow
 from objstore.db.account import broker
 from objstore.db.connection import read_transaction
 from objstore.db.container import broker as container
 from objstore.db.container import shards
 from objstore.db.container.generations import MapState
 from objstore.db.location import ACCOUNTS
-from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.db.merge import ContainerRow
 from objstore.db.sync_points import OUTGOING, max_row, sync_point, sync_points
 from objstore.runtime.disk.sql import Connection
 

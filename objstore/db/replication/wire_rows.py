@@ -11,7 +11,8 @@ from operator import itemgetter
 from typing import Any
 
 from objstore.core.errors import BadRequest
-from objstore.db.merge import ContainerRow, ObjectRow
+from objstore.core.object_row import ObjectRow
+from objstore.db.merge import ContainerRow
 from objstore.db.pending.records import container_row, object_row
 
 _object_fields = itemgetter("name", "created_at", "size", "content_type", "etag", "deleted")

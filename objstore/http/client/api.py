@@ -1,38 +1,18 @@
 """The HTTP/1.1 client that the cluster's servers use among themselves, with pooled keep-alive connections.
 
-Other packages import this module. request() performs a whole exchange in one call. Callers that stream a body or serve
-many peers at once use the pool, the connection and the errors, which are re-exported here.
+request() performs a whole exchange in one call. Callers that stream a body or serve many peers at once use pool.py and
+connection.py.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from objstore.http.client.connecting import connected
-from objstore.http.client.connection import PIECES_AT_MOST, PeerConnection
-from objstore.http.client.errors import BadResponse, ConnectFailed, ConnectTimedOut, PeerBroken, PeerError, PeerTimedOut
+from objstore.http.client.connection import PeerConnection
+from objstore.http.client.errors import BadResponse, PeerBroken
 from objstore.http.client.pool import ConnectionPool
-from objstore.http.protocol.framing import LAST_CHUNK, chunk, chunk_head
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
-
-__all__ = [
-    "LAST_CHUNK",
-    "PIECES_AT_MOST",
-    "BadResponse",
-    "ConnectFailed",
-    "ConnectTimedOut",
-    "PeerConnection",
-    "ConnectionPool",
-    "PeerBroken",
-    "PeerError",
-    "PeerTimedOut",
-    "ResponseHead",
-    "chunk",
-    "chunk_head",
-    "connected",
-    "request",
-]
 
 _INTERIM_AT_MOST = 8
 

@@ -19,8 +19,6 @@ from objstore.http.transport.tls import TlsStream
 from objstore.runtime.green import TimedOut, monotonic
 from objstore.runtime.net.listen import format_address
 
-__all__ = ["Route", "start_tls"]
-
 _CONNECTION_LOST = (ssl.SSLEOFError, ssl.SSLSyscallError, ssl.SSLZeroReturnError)
 
 

@@ -15,37 +15,16 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from objstore.core.errors import DomainError
-from objstore.http.client.api import (
-    BadResponse,
-    ConnectFailed,
-    ConnectionPool,
-    PeerBroken,
-    PeerConnection,
-    PeerError,
-    PeerTimedOut,
-)
+from objstore.http.client.connection import PeerConnection
 from objstore.http.client.dial import Route
-from objstore.http.client.errors import TlsRejected
+from objstore.http.client.errors import BadResponse, ConnectFailed, PeerBroken, PeerError, PeerTimedOut, TlsRejected
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.client.service_url import ServiceUrl, parse_url
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut
 from objstore.runtime.net.client_tls import client_context
-
-__all__ = [
-    "ServiceResponse",
-    "BadServiceResponse",
-    "StreamedServiceResponse",
-    "ServiceClient",
-    "ServiceBroken",
-    "ServiceError",
-    "ServiceMisconfigured",
-    "ServiceTimedOut",
-    "ServiceUnreachable",
-    "ServiceTrust",
-    "proxy_address",
-]
 
 Headers = Iterable[tuple[str, str]]
 _INTERIM_AT_MOST = 8

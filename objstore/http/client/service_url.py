@@ -8,8 +8,6 @@ from urllib.parse import urlsplit
 
 from objstore.runtime.net.listen import format_address
 
-__all__ = ["ServiceUrl", "parse_url"]
-
 _PORTS = {"http": 80, "https": 443}
 _TARGET = re.compile(r"[\x21-\x7e]*")
 _NAME = re.compile(r"[0-9A-Za-z._\-]+")

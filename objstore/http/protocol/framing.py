@@ -11,19 +11,6 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-__all__ = [
-    "LAST_CHUNK",
-    "BodyDecoder",
-    "ChunkedDecoder",
-    "ClosedEarly",
-    "FramingError",
-    "FramingLimits",
-    "LengthDecoder",
-    "UntilCloseDecoder",
-    "chunk",
-    "chunk_head",
-]
-
 LAST_CHUNK = b"0\r\n\r\n"
 _CHUNK_LINE = re.compile(rb"([0-9A-Fa-f]{1,15})[ \t]*(?:;([\t\x20-\x7e\x80-\xff]*))?")
 _TRAILER = re.compile(rb"([!#$%&'*+\-.^_`|~0-9A-Za-z\x80-\xff]+):[\t\x20-\x7e\x80-\xff]*")

@@ -23,18 +23,6 @@ from urllib.parse import unquote_to_bytes
 from objstore.core.http.headers import FIELD_NAME, UNDERSCORE
 from objstore.http.status import HTTPStatus
 
-__all__ = [
-    "FIELD_NAME",
-    "HeadError",
-    "HeadLimits",
-    "HeadScanner",
-    "RequestHead",
-    "ResponseHead",
-    "head_bytes",
-    "parse_request",
-    "parse_response",
-]
-
 _TOKEN = r"[!#$%&'*+\-.^_`|~0-9A-Za-z]"
 _REQUEST_LINE = re.compile(rf"({_TOKEN}{{1,32}}) ([\x21-\x7e\x80-\xff]+) HTTP/([0-9])\.([0-9])")
 _STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9][0-9]{2})(?: (.*))?")

@@ -14,8 +14,6 @@ import socket
 from objstore.http.protocol.head import HeadError
 from objstore.http.status import HTTPStatus
 
-__all__ = ["LINE_BYTES", "client_address"]
-
 LINE_BYTES = 107
 _LINE = re.compile(rb"PROXY (TCP4|TCP6) ([0-9a-fA-F:.]+) [0-9a-fA-F:.]+ ([0-9]{1,5}) [0-9]{1,5}\r\n")
 _FAMILIES = {b"TCP4": socket.AF_INET, b"TCP6": socket.AF_INET6}

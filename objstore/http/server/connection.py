@@ -15,7 +15,7 @@ from objstore.http.protocol.head import HeadError, HeadScanner, RequestHead, hea
 from objstore.http.protocol.lines import LineError, LineResponder
 from objstore.http.protocol.proxy_line import LINE_BYTES, client_address
 from objstore.http.server.exchange import ExchangeOwner, ServerExchange, http_date
-from objstore.http.server.gateways import TLS_VERSION, TrustedGateways
+from objstore.http.server.gateways import TrustedGateways
 from objstore.http.server.handshake import ConnectionGate, GateVerdict
 from objstore.http.server.input import RequestInput
 from objstore.http.server.limits import ServerLimits
@@ -26,13 +26,11 @@ from objstore.http.status import HTTPStatus, status_line
 from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.transport.stream import PlainStream, RequestStream, Stream
 from objstore.http.transport.tls import TlsStream
-from objstore.http.wsgi.environ import FINISH, RAW_TARGET, REPEATED_HEADERS, Environ, WSGIApp
+from objstore.http.wsgi.environ import FINISH, RAW_TARGET, REPEATED_HEADERS, TLS_VERSION, Environ, WSGIApp
 from objstore.http.wsgi.write_channel import ServedChannel
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut, monotonic
 from objstore.wire.write_batches import BadFrame
-
-__all__ = ["ServerConnection"]
 
 _RECEIVE_BYTES = 16384
 _CHANNEL_RECEIVE_BYTES = 65536

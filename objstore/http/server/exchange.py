@@ -14,8 +14,9 @@ from email.utils import formatdate
 from typing import Any, Protocol
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow, Corrupt
+from objstore.core.http.headers import FIELD_NAME
 from objstore.http.protocol.framing import LAST_CHUNK, chunk
-from objstore.http.protocol.head import FIELD_NAME, RequestHead, encode_lines, head_bytes
+from objstore.http.protocol.head import RequestHead, encode_lines, head_bytes
 from objstore.http.protocol.lines import LineResponder
 from objstore.http.server.input import CONTINUE, RequestInput
 from objstore.http.server.sink import ClientSink
@@ -25,8 +26,6 @@ from objstore.http.wsgi.write_channel import Lanes
 from objstore.runtime.concurrency import cohorts
 from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.runtime.green import monotonic
-
-__all__ = ["ServerExchange", "http_date"]
 
 _PLAIN, _LENGTH, _DATE, _CONNECTION, _CODING = range(5)
 _ROLES = {

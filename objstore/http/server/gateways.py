@@ -23,8 +23,6 @@ from objstore.http.server.console_channel import ENVIRON_KEY, ConsoleChannel
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TLS_VERSION, Environ
 
-__all__ = ["GATEWAY_ADDRESS", "TLS_VERSION", "TrustedGateways", "url_scheme"]
-
 GATEWAY_ADDRESS = "objstore.gateway_address"
 """The address of the connection, where REMOTE_ADDR was taken from a trusted gateway's header."""
 HOPS_MAX = 16

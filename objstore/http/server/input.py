@@ -13,8 +13,6 @@ from objstore.http.transport.body_reader import BodyReader
 from objstore.http.transport.stream import RequestStream
 from objstore.runtime.green import TimedOut
 
-__all__ = ["RequestInput"]
-
 _PIECE_BYTES = 65536
 _LINE_BYTES = 65536
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"

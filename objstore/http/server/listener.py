@@ -29,8 +29,6 @@ from objstore.runtime.net.listen import unmapped
 from objstore.runtime.process.current import release_memory
 from objstore.runtime.shared_memory.connection_shares import DEFER_S, ConnectionShare
 
-__all__ = ["Server", "ServerLimits"]
-
 _FIRST_REQUEST_S = 0.5
 _POLL_S = 0.01
 _ACCEPT_PAUSE_S = 0.25

@@ -10,8 +10,6 @@ from __future__ import annotations
 from objstore.http.transport.stream import RequestStream
 from objstore.runtime.green import TimedOut, monotonic
 
-__all__ = ["MinimumRateBody"]
-
 
 class MinimumRateBody:
     """The RequestStream of one request, with a budget of waiting time.

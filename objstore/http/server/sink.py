@@ -10,8 +10,6 @@ from objstore.core.errors import ClientDisconnected, ClientTooSlow
 from objstore.http.transport.stream import MORE, Stream
 from objstore.runtime.green import TimedOut, monotonic
 
-__all__ = ["BodyTooLong", "ClientSink"]
-
 Data = bytes | bytearray | memoryview
 
 

@@ -10,8 +10,6 @@ from __future__ import annotations
 from objstore.http.transport.stream import RequestStream
 from objstore.runtime.concurrency.time_slice import TimeSlice
 
-__all__ = ["YieldingBody"]
-
 
 class YieldingBody:
     """The RequestStream of one request. Before each receive, it yields to other requests if it has run long enough."""

@@ -8,8 +8,6 @@ from io import BytesIO
 from objstore.http.protocol.framing import BodyDecoder, LengthDecoder
 from objstore.http.transport.stream import RequestStream
 
-__all__ = ["BodyReader"]
-
 _RECEIVE_BYTES = 65536
 _LINE_BYTES = 256
 """The receive size when a chunk header is expected between large chunks. Bytes that arrive with the header must be

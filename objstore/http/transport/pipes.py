@@ -7,8 +7,6 @@ import fcntl
 import os
 from collections.abc import Iterator
 
-__all__ = ["PIPE_BYTES", "pipe"]
-
 PIPE_BYTES = 1 << 20
 """The capacity that is requested for each pipe. A quarter of this costs up to 50% more CPU. The kernel may grant less
 (its limit is 64 MiB per user), which only reduces speed."""

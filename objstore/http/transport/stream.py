@@ -18,8 +18,6 @@ from objstore.runtime.concurrency.watch import Watch
 from objstore.runtime.green import TimedOut, monotonic
 from objstore.runtime.net.listen import format_address
 
-__all__ = ["RequestStream", "PeerStream", "PlainStream", "Stream", "prepare"]
-
 _NO_LINGER = struct.pack("ii", 1, 0)
 MORE = _socket.MSG_MORE
 """The flag for a send that another follows at once, so that the kernel can put both into one packet."""

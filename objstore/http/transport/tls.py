@@ -15,8 +15,6 @@ from collections.abc import Sequence
 from objstore.http.transport.stream import PlainStream
 from objstore.runtime.green import monotonic
 
-__all__ = ["TlsStream", "server_context"]
-
 _CIPHERTEXT_BYTES = 65536
 _PLAINTEXT_BYTES = 65536
 

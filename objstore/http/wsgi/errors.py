@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from objstore.core import errors
 from objstore.core.errors import DomainError
 from objstore.core.listing import OverLimit
+from objstore.core.timestamp import InvalidTimestamp
 from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
 from objstore.http.wsgi.listing import NotAcceptable
 from objstore.http.wsgi.response import TEXT, Response, plain, response_for_error
@@ -18,7 +19,7 @@ _STATUS: tuple[tuple[type[Exception], int], ...] = (
     (OverLimit, HTTPStatus.PRECONDITION_FAILED),
     (errors.BadRequest, HTTPStatus.BAD_REQUEST),
     (NotAcceptable, HTTPStatus.NOT_ACCEPTABLE),
-    (errors.InvalidTimestamp, HTTPStatus.BAD_REQUEST),
+    (InvalidTimestamp, HTTPStatus.BAD_REQUEST),
     (errors.BodyTooLarge, HTTPStatus.REQUEST_ENTITY_TOO_LARGE),
     (errors.EtagMismatch, HTTPStatus.UNPROCESSABLE_ENTITY),
     (errors.ClientDisconnected, CLIENT_CLOSED_REQUEST),

@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from urllib.parse import parse_qsl
 
-from objstore.core.errors import BadRequest, InvalidTimestamp
+from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key, header_name
 from objstore.core.memo import by_name
 from objstore.core.names import BackendPath, backend_path
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.http.body import RequestBody
 from objstore.http.wsgi.environ import Environ
 

@@ -11,9 +11,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from objstore.core.errors import DomainError
-from objstore.http.client.api import PeerError
 from objstore.http.client.dial import Route
-from objstore.http.client.errors import ConnectFailed, TlsRejected
+from objstore.http.client.errors import ConnectFailed, PeerError, TlsRejected
 from objstore.http.client.external import BadServiceResponse, ServiceError, ServiceMisconfigured, ServiceTrust
 from objstore.http.transport.stream import PeerStream
 from objstore.middleware.encryption.ttlv import (

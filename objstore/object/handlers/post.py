@@ -11,9 +11,9 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from objstore.core.entries import HIDDEN, listed_type
-from objstore.core.errors import BadRequest, Conflict, Damaged, InvalidTimestamp
+from objstore.core.errors import BadRequest, Conflict, Damaged
 from objstore.core.names import BackendPath
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.version_names import is_deleted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import refused

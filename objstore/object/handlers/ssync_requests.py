@@ -15,8 +15,9 @@ from objstore.core.errors import BadRequest, ClientDisconnected
 from objstore.core.http.headers import environ_key
 from objstore.http.body import RequestBody
 from objstore.http.wsgi.request import Request
+from objstore.wire.fragments import NO_COMMIT
 from objstore.wire.object_change import REPLICATED_HEADERS, REPLICATION
-from objstore.wire.replication.ssync import NO_COMMIT, Subrequest
+from objstore.wire.replication.ssync import Subrequest
 from objstore.wire.request import POLICY_INDEX
 
 A = TypeVar("A")

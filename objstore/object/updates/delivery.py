@@ -19,8 +19,10 @@ from typing import NamedTuple, Protocol
 
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
-from objstore.http.client.api import ConnectionPool, ConnectTimedOut, PeerError, PeerTimedOut, request
+from objstore.http.client.api import request
+from objstore.http.client.errors import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus, is_success
 from objstore.object.updates.expected_rows import ExpectedRows, RowAnnouncement
 from objstore.object.updates.wait_queue import WaitQueue, WaitTicket

@@ -11,8 +11,7 @@ from objstore.core.http.headers import is_true
 from objstore.core.names import ClientPath
 from objstore.core.replicas import NULL_DELETION, deletion_time, is_own_deletion
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.core.version_names import NULL, NULL_MARK
-from objstore.object_access.links import VERSIONS_SYMLINK
+from objstore.core.version_names import NULL, NULL_MARK, VERSION_LINK
 from objstore.object_access.request import version_of
 from objstore.object_layer.replicas.stored_reader import StoredReader
 from objstore.object_layer.versions.key import CurrentObject, KeyVersions
@@ -50,7 +49,7 @@ class LinkFinder:
 
     def null(self) -> ObjectVersion | None:
         state = self._reader.read(self._key.path)
-        if state.is_there and not is_true(state.headers.get(VERSIONS_SYMLINK)):
+        if state.is_there and not is_true(state.headers.get(VERSION_LINK)):
             return self._reader.described(self._key.path, NULL, state)
         state.response.close()
         deleted = deletion_time(state.changed)

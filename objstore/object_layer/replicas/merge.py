@@ -17,10 +17,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from objstore.authz.admission import REPLICATE_DELETE as REPLICATE_DELETE
-from objstore.authz.admission import REPLICATE_OBJECT as REPLICATE_OBJECT
-from objstore.authz.admission import REPLICATE_TAGS as REPLICATE_TAGS
-from objstore.authz.admission import AccessRoute, Admission, VersionAccess, VersionEffect
+from objstore.authz.admission import (
+    AccessRoute,
+    Admission,
+    VersionAccess,
+    VersionEffect,
+)
 from objstore.authz.admission_check import bucket_terms
 from objstore.authz.operation import GrantedBy
 from objstore.copying.version import ObjectVersion, VersionKind
@@ -43,9 +45,7 @@ from objstore.object_access.request import ObjectRequest, is_enabled
 from objstore.object_access.terms import WriteTerms
 from objstore.object_layer.formats import format_of
 from objstore.object_layer.replicas.headers import described
-from objstore.object_layer.replicas.steps import BucketRules as BucketRules
-from objstore.object_layer.replicas.steps import MergeOutcome as MergeOutcome
-from objstore.object_layer.replicas.steps import MergeSteps, VersionMerge
+from objstore.object_layer.replicas.steps import BucketRules, MergeOutcome, MergeSteps, VersionMerge
 from objstore.object_layer.replicas.terms import SenderTerms
 
 MERGED = "x-backend-objstore-merged"

@@ -9,13 +9,13 @@ from __future__ import annotations
 from objstore.core.http.headers import is_true
 from objstore.core.replicas import deletion_time, is_own_deletion
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.object_access.links import VERSIONS_SYMLINK
+from objstore.core.version_names import VERSION_LINK
 from objstore.object_access.store import NameState, written_time
 
 
 def null_time_of(found: NameState) -> Timestamp | None:
     """Returns the original time of the null version, or None if there is none."""
-    return written_time(found.headers) if found.is_there and not is_true(found.headers.get(VERSIONS_SYMLINK)) else None
+    return written_time(found.headers) if found.is_there and not is_true(found.headers.get(VERSION_LINK)) else None
 
 
 def null_deletion_of(found: NameState) -> Timestamp:

@@ -26,6 +26,7 @@ from objstore.core.version_names import (
     NULL,
     NULL_PARAMETER,
     NULL_WRITTEN,
+    VERSION_LINK,
     is_deleted,
     is_plain_time,
     parse_id,
@@ -45,7 +46,7 @@ from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import DeleteMarker, ExactCopy, StoredVersion, VersionLink, WriteContent
 from objstore.object_access.copies import RestoredCopy
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.links import TARGET_ETAG, VERSIONS_SYMLINK, SymlinkTarget, as_stored, row_etags_of
+from objstore.object_access.links import TARGET_ETAG, SymlinkTarget, as_stored, row_etags_of
 from objstore.object_access.order import Committing, Correcting, Exactly, Order, Replacing, Replicating
 from objstore.object_access.pins import current_row, state_of_row, time_of_row
 from objstore.object_access.request import info_of, version_of
@@ -241,7 +242,7 @@ class KeyVersions:
             self.keep_restored(self._damaged_link(error), successor)
             return
         try:
-            if not is_there or is_true(headers.get(VERSIONS_SYMLINK)):
+            if not is_there or is_true(headers.get(VERSION_LINK)):
                 response.discard()
                 self.keep_restored(self._described(found), successor)
                 return

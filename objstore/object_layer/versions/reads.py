@@ -9,19 +9,21 @@ from objstore.core.http.headers import is_true
 from objstore.core.imported_ids import IMPORTED_ID, imported_header
 from objstore.core.names import ClientPath, text_of
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, NULL_MARK, VERSION_ID, is_deleted, parse_id, parse_version_name, with_id
+from objstore.core.version_names import (
+    NULL,
+    NULL_MARK,
+    VERSION_ID,
+    VERSION_LINK,
+    is_deleted,
+    parse_id,
+    parse_version_name,
+    with_id,
+)
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_access.errors import StoreUnavailable, contended
-from objstore.object_access.links import (
-    ALLOW_RESERVED,
-    LOOP_EXTEND,
-    VERSION_PATH,
-    VERSIONS_SYMLINK,
-    SymlinkTarget,
-    as_stored,
-)
+from objstore.object_access.links import ALLOW_RESERVED, LOOP_EXTEND, VERSION_PATH, SymlinkTarget, as_stored
 from objstore.object_access.request import ObjectRequest, at_version, version_of
 from objstore.object_access.store import ObjectStore
 from objstore.object_access.subrequests import with_version
@@ -123,7 +125,7 @@ def _client_headers(response: SubResponse, path: ClientPath, version_id: str | N
     found = []
     for name, value in response.header_list:
         lower = name.lower()
-        if name == VERSION_ID or lower in (VERSION_PATH, VERSIONS_SYMLINK, LOOP_EXTEND, ALLOW_RESERVED):
+        if name == VERSION_ID or lower in (VERSION_PATH, VERSION_LINK, LOOP_EXTEND, ALLOW_RESERVED):
             continue
         if version_id is not None and lower == "x-symlink-target":
             value = with_id(f"{path.container}/{path.obj}", version_id)

@@ -13,8 +13,8 @@ from typing import NamedTuple
 from objstore.consistency.in_sync_replicas import InSyncReplicas, is_ring_outdated
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.api import ResponseHead
 from objstore.http.client.write_channels import RecordCall, wait_for_quorum
+from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.hooks import BeforeCommit, OverwriteCondition, PassedCondition

@@ -18,8 +18,9 @@ from objstore.consistency.quorum import fragment_write_quorum
 from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.http.client.api import PeerTimedOut, ResponseHead
+from objstore.http.client.errors import PeerTimedOut
 from objstore.http.client.write_channels import RecordCall, WriteChannel
+from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed

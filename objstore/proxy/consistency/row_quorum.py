@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from objstore.consistency.write_quorum import is_done
-from objstore.http.client.api import PeerTimedOut
+from objstore.http.client.errors import PeerTimedOut
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.exchange import BackendRequest, wait_for_completed
 from objstore.proxy.consistency.second_replica import ensure_second_replica

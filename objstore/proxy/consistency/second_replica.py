@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from contextlib import closing
 
-from objstore.http.client.api import ResponseHead
+from objstore.http.protocol.head import ResponseHead
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.services import RingLocation, Services

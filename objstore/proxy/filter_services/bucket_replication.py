@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import cache, partial
 from typing import cast
 
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, InfoService, WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient

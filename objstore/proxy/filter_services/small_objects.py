@@ -16,7 +16,8 @@ from objstore.authz.check import denial
 from objstore.core.errors import DomainError
 from objstore.core.http.headers import is_true
 from objstore.core.names import quoted, text_of
-from objstore.http.client.api import BadResponse, PeerError, ResponseHead
+from objstore.http.client.errors import BadResponse, PeerError
+from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RAW_TARGET, Environ, SmallObject
 from objstore.http.wsgi.request import Request

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from objstore.http.body import BodyInterrupted, BodySink, CountingSink
-from objstore.http.client.api import PeerBroken, PeerError
+from objstore.http.client.errors import PeerBroken, PeerError
 from objstore.peers.exchange import BackendExchange
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.runtime import green

@@ -33,8 +33,7 @@ from objstore.proxy.handlers.object_change import NO_BODY, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.proxy.info_cache import InfoCache
-from objstore.proxy.mover.stored_name import ConversionFailed as ConversionFailed
-from objstore.proxy.mover.stored_name import StoredName, stored_headers
+from objstore.proxy.mover.stored_name import ConversionFailed, StoredName, stored_headers
 from objstore.proxy.moves.forms import FormUnavailable, Names, PolicyForm, SpanningReader
 from objstore.proxy.moves.retirement import is_replaced, retire
 from objstore.proxy.services import Services, uses_replication

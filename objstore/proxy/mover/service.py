@@ -9,10 +9,11 @@ from objstore.core.bucket_move import BucketMove, MoveInProgress, hidden_contain
 from objstore.core.object_row import ObjectRow
 from objstore.core.stubs import Stub
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.api import PeerError
+from objstore.http.client.errors import PeerError
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.moves import ConvertedName, StoredRecord
-from objstore.proxy.mover.conversion import ConversionFailed, ObjectConverter
+from objstore.proxy.mover.conversion import ObjectConverter
+from objstore.proxy.mover.stored_name import ConversionFailed
 from objstore.proxy.mover.transition import Transitions
 from objstore.proxy.moves.forms import Names
 from objstore.proxy.moves.records import MoveRecords

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Container
 
 from objstore.core.errors import Damaged
-from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
+from objstore.http.client.errors import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.status import TOO_MANY_BACKEND_REQUESTS, HTTPStatus
 from objstore.http.wsgi.met_damage import met_damage
 from objstore.proxy.nodes.error_limit import ErrorLimiter

@@ -11,7 +11,8 @@ from functools import partial
 from itertools import filterfalse
 
 from objstore.consistency.quorum import majority
-from objstore.http.client.api import PeerError, ResponseHead
+from objstore.http.client.errors import PeerError
+from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, LocalResponse, wait_for_completed
 from objstore.proxy.policy_types.interface import ObjectReadResult

@@ -5,7 +5,7 @@ consistency/write_quorum.py explains the rules by which the responses to each me
 
 from __future__ import annotations
 
-from objstore.http.client.api import LAST_CHUNK
+from objstore.http.protocol.framing import LAST_CHUNK
 from objstore.http.status import HTTPStatus
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.policy_types.interface import Planner

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from objstore.http.client.api import PeerBroken
+from objstore.http.client.errors import PeerBroken
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, CachedFile, LocalResponse
 from objstore.ring.model import ReplicaLocation

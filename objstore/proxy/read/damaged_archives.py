@@ -14,7 +14,7 @@ from typing import NamedTuple
 from objstore.core.timestamp import Timestamp
 from objstore.erasure.decoder import Decoder
 from objstore.erasure.header import BadFragment
-from objstore.http.client.api import PeerError
+from objstore.http.client.errors import PeerError
 from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
 from objstore.proxy.read.archive_sources import source_of
 from objstore.ring.model import ReplicaLocation

@@ -11,7 +11,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from objstore.consistency.in_sync_replicas import is_ring_outdated
-from objstore.http.client.api import PeerTimedOut, ResponseHead
+from objstore.http.client.errors import PeerTimedOut
+from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.nodes.fault_log import FaultLog

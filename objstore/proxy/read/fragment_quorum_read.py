@@ -14,7 +14,7 @@ from objstore.consistency.fragment_quorum import CommitStep, FragmentQuorum, Pus
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.quorum import fragment_read_quorum, vouching_count
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.api import BadResponse
+from objstore.http.client.errors import BadResponse
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange, BackendRequest
 from objstore.proxy.read.fragment_repair import FragmentRepair

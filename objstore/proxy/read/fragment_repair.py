@@ -11,7 +11,7 @@ from objstore.consistency.fragment_quorum import CommitStep, PushStep
 from objstore.core.http.headers import title
 from objstore.core.names import backend_path
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.api import ResponseHead
+from objstore.http.protocol.head import ResponseHead
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.services import RingLocation, Services

@@ -16,7 +16,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.erasure.decoder import Decoder, VerifiedFragment
 from objstore.erasure.header import BadFragment
 from objstore.erasure.layout import Layout, archive_range, layout_of
-from objstore.http.client.api import PeerError
+from objstore.http.client.errors import PeerError
 from objstore.peers.exchange import BackendExchange, BackendRequest
 from objstore.proxy.read.archive_sources import ArchiveSource, OpenedArchive, source_of
 from objstore.proxy.read.damaged_archives import DamageReport

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import ReplicaSlots
 from objstore.core.errors import BadRequest
-from objstore.db.merge import ObjectRow
+from objstore.core.object_row import ObjectRow
 from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.proxy.read.primary_calls import PrimaryCalls

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 
 from objstore.core.errors import DomainError
 from objstore.http.body import BodySink, CountingSink
-from objstore.http.client.api import PeerError
+from objstore.http.client.errors import PeerError
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 

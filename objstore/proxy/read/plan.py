@@ -16,8 +16,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from objstore.consistency.quorum import quorum_size
-from objstore.core.errors import InvalidTimestamp
-from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.wire.container_info import DELETED
 from objstore.wire.object_read import CHANGED, WRITTEN

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from objstore.http.client.api import PeerTimedOut
+from objstore.http.client.errors import PeerTimedOut
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
 from objstore.ring.model import Device, ReplicaLocation, Ring

@@ -15,10 +15,11 @@ from objstore.core.entries import entry_id, is_shown, key_of, null_position
 from objstore.core.entry_bounds import after_entries
 from objstore.core.listing import MARK, POSITION, VERSION_ID_KEY, Selection
 from objstore.core.names import RESERVED
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp, decode, mark_of
 from objstore.db.container.current import has_entries
 from objstore.db.listing_row import item_of
-from objstore.db.merge import ObjectRow, merge_objects
+from objstore.db.merge import merge_objects
 from objstore.proxy.shards.page import ShardedPage
 from objstore.wire.shard_routes import Span
 

@@ -11,7 +11,7 @@ from urllib.parse import quote, urlencode
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.core.errors import BadRequest
 from objstore.core.listing import Selection
-from objstore.db.merge import ObjectRow
+from objstore.core.object_row import ObjectRow
 from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import cast
 
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.request import Request
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts

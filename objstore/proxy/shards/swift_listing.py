@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from objstore.core.entry_bounds import is_of_bucket
 from objstore.core.listing import Selection
-from objstore.db.merge import ObjectRow
+from objstore.core.object_row import ObjectRow
 from objstore.proxy.shards.merged_rows import MergeStalled, RowMerger
 from objstore.proxy.shards.page import ShardedPage, least_upper
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable

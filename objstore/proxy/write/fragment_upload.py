@@ -17,7 +17,8 @@ from objstore.core.policy import ErasureScheme
 from objstore.erasure.encoder import EncodedFragment, Encoder
 from objstore.erasure.layout import Layout
 from objstore.http.body import RequestBody
-from objstore.http.client.api import LAST_CHUNK, PeerTimedOut, chunk, chunk_head
+from objstore.http.client.errors import PeerTimedOut
+from objstore.http.protocol.framing import LAST_CHUNK, chunk, chunk_head
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange, wait_for_completed
 from objstore.peers.sinks import Piece, UploadSink, UploadSinks

@@ -28,8 +28,9 @@ from objstore.consistency.in_sync_replicas import InSyncReplicas, is_ring_outdat
 from objstore.consistency.joint_quorum import ReplicaSlots
 from objstore.consistency.write_quorum import WriteQuorum
 from objstore.core.http.headers import LATER
-from objstore.http.client.api import PeerBroken, ResponseHead
+from objstore.http.client.errors import PeerBroken
 from objstore.http.client.write_channels import RecordCall
+from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.peers.exchange import BackendCaller, BackendExchange

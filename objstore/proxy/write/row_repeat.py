@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import title
-from objstore.http.client.api import PeerTimedOut
+from objstore.http.client.errors import PeerTimedOut
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.services import RingLocation, Services

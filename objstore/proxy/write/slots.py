@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 
-from objstore.http.client.api import PeerTimedOut
+from objstore.http.client.errors import PeerTimedOut
 from objstore.http.client.write_channels import RecordCall
 from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.nodes.fault_log import FaultLog

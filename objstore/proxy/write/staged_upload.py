@@ -13,7 +13,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from objstore.http.client.api import LAST_CHUNK, PeerBroken, PeerTimedOut, chunk
+from objstore.http.client.errors import PeerBroken, PeerTimedOut
+from objstore.http.protocol.framing import LAST_CHUNK, chunk
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
 from objstore.peers.sinks import Piece, UploadSink, UploadSinks

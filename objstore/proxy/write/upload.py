@@ -24,7 +24,7 @@ from dataclasses import dataclass, field
 from objstore.core.errors import BodyTooLarge, ClientDisconnected
 from objstore.core.timestamp import Timestamp
 from objstore.http.body import RequestBody
-from objstore.http.client.api import chunk
+from objstore.http.protocol.framing import chunk
 from objstore.peers.exchange import BackendExchange
 from objstore.peers.shared_sink import sink_of
 from objstore.peers.sinks import Piece, UploadSink, UploadSinks

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from objstore.http.client.api import PeerBroken, chunk
+from objstore.http.client.errors import PeerBroken
+from objstore.http.protocol.framing import chunk
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.peers.shared_sink import PROGRESS_S

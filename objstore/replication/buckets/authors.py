@@ -23,10 +23,9 @@ from objstore.authz.operation import S3Request
 from objstore.authz.reasons import CONTAINER_LIST, NO_RULE
 from objstore.core.info import ContainerInfo
 from objstore.core.names import wsgi_of
-from objstore.http.server.gateways import TLS_VERSION
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.environ import TLS_VERSION, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import child_environ

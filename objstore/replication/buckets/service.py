@@ -36,7 +36,7 @@ from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, Timestamp, decode
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.replication_targets import ReplicationTargetService, TargetsUnavailable
-from objstore.http.wsgi.unsent_deletions import BUCKET_REPLICATION as BUCKET_REPLICATION
+from objstore.http.wsgi.unsent_deletions import BUCKET_REPLICATION
 from objstore.replication.buckets.feed import BucketFeed, databases_of
 from objstore.replication.buckets.state import FlowSnapshot, ReplicationState, ReplicationUnavailable
 from objstore.wire.container_change import OF_METADATA

@@ -11,8 +11,8 @@ from objstore.daemon.context import DaemonContext
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.database import Databases
 from objstore.db.kind import DatabaseKind
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.database_replication import DatabasePeers
 from objstore.replication.backfill import Backfill
 from objstore.replication.databases.file_transfer import DatabaseFileSender

@@ -24,11 +24,11 @@ from objstore.core.timestamp import ZERO
 from objstore.db import damage, losses, on_disk, second_copy
 from objstore.db import metadata as meta
 from objstore.db.database import Database
-from objstore.db.location import Location
+from objstore.db.location import Location, is_hash
 from objstore.db.replication import outbound
 from objstore.dbserver.server import DatabaseServer, digest_of, latest_timestamp
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
@@ -184,7 +184,7 @@ class DatabaseRepairHandlers:
 
     def _refill(self, device_path: str, partition: int, hash_hex: str, target: int) -> Response:
         """Pushes one database to an incomplete replica. Raises BadRequest or Damaged."""
-        if not on_disk.is_hash(hash_hex):
+        if not is_hash(hash_hex):
             raise BadRequest(f"{backfill.DATABASE}: expected a hash")
         database, nodes = self.node.databases.at(device_path, str(partition), hash_hex), self.node.ring.drives([target])
         # A replica that finishes its backfill during the push must not vouch for what it has read before.
@@ -303,7 +303,7 @@ class DatabaseRepairHandlers:
 
 def _copies_by_partition(device_path: str, datadir: str, power: int) -> defaultdict[int, list[str]]:
     found = defaultdict(list)
-    for name in filter(on_disk.is_hash, second_copy.hashes(device_path, datadir)):
+    for name in filter(is_hash, second_copy.hashes(device_path, datadir)):
         found[partition_at(name, power)].append(name)
     return found
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from objstore.core.part_power import partition_at
 from objstore.db import on_disk, second_copy
 from objstore.db.database import Databases
-from objstore.db.location import ACCOUNTS, Location
+from objstore.db.location import ACCOUNTS, Location, is_hash
 from objstore.db.replication.summary import committed_settings_of
 
 SURVEY_INTERVAL_S = 86_400.0
@@ -21,7 +21,7 @@ SURVEY_INTERVAL_S = 86_400.0
 def unmatched(databases: Databases, device_path: str, power: int) -> Iterator[Location]:
     """Yields the databases to inspect. Blocks. Raises OSError."""
     datadir = databases.kind.datadir
-    left = set(filter(on_disk.is_hash, second_copy.hashes(device_path, datadir)))
+    left = set(filter(is_hash, second_copy.hashes(device_path, datadir)))
     if not (left or databases.creates_copies):
         return
     for partition in on_disk.partitions(device_path, datadir):

@@ -19,7 +19,7 @@ from objstore.core.errors import DeviceUnavailable
 from objstore.core.http.headers import title
 from objstore.core.policy import ErasureScheme
 from objstore.erasure.header import BadFragment
-from objstore.http.client.api import PeerError
+from objstore.http.client.errors import PeerError
 from objstore.peers.duplex import DuplexRequest, open_duplex
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.fragment_calls import FragmentCalls

@@ -16,7 +16,7 @@ from objstore.core.policy import ErasureScheme
 from objstore.erasure.decoder import Decoder, VerifiedFragment
 from objstore.erasure.header import BadFragment
 from objstore.erasure.layout import Layout
-from objstore.http.client.api import PeerError, PeerTimedOut
+from objstore.http.client.errors import PeerError, PeerTimedOut
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange, wait_for_completed
 from objstore.peers.failure import name_of

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from objstore.core.errors import DeviceUnavailable
-from objstore.http.client.api import PeerError
+from objstore.http.client.errors import PeerError
 from objstore.http.status import HTTPStatus
 from objstore.peers.duplex import DuplexRequest, open_duplex
 from objstore.peers.failure import NodeFailure, name_of

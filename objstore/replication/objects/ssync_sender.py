@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from objstore.core.errors import DeviceUnavailable
-from objstore.http.client.api import BadResponse, PeerError
+from objstore.http.client.errors import BadResponse, PeerError
 from objstore.peers.duplex import DuplexRequest, open_duplex
 from objstore.peers.exchange import BackendCaller
 from objstore.peers.failure import NodeFailure

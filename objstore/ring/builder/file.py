@@ -12,13 +12,14 @@ from pathlib import Path
 from typing import Any
 
 from objstore.core.errors import DomainError
+from objstore.core.part_power import HASH_BITS
 from objstore.core.pickles import UnsafePickle, dumps, loads_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.device_fields import device_of, fields_of
 from objstore.ring.formats.gzip_member import GZIP_MAGIC
 from objstore.ring.formats.header_json import WANTED_POWER
 from objstore.ring.formats.table import MAX_REPLICAS, MAX_TABLE_BYTES
-from objstore.ring.model import HASH_BITS, Device, InvalidRing, Row
+from objstore.ring.model import Device, InvalidRing, Row
 from objstore.runtime.disk.fs import Fs
 
 _FILE_MODE = 0o644

@@ -16,14 +16,14 @@ from random import Random
 from typing import Any
 
 from objstore.core.errors import DomainError
-from objstore.core.part_power import PowerState
+from objstore.core.part_power import HASH_BITS, PowerState
 from objstore.ring.builder.dispersion import device_balance, dispersion_graph, dispersion_percent
 from objstore.ring.builder.new_device import NewDevice, check_device
 from objstore.ring.builder.plan import TierPlan
 from objstore.ring.builder.rebalance import rebalance
 from objstore.ring.formats.table import MAX_TABLE_BYTES
 from objstore.ring.lookup import partitions_of
-from objstore.ring.model import HASH_BITS, Device, Ring, RingHeader, Row
+from objstore.ring.model import Device, Ring, RingHeader, Row
 
 HOURS_MAX = 255  # The hours since a partition moved are stored in one byte.
 _HOUR_S = 3600

@@ -6,7 +6,8 @@ import json
 import sys
 from typing import Any
 
-from objstore.ring.model import HASH_BITS, InvalidRing, RingHeader
+from objstore.core.part_power import HASH_BITS
+from objstore.ring.model import InvalidRing, RingHeader
 
 # A drive takes about 200 bytes of JSON, so this is enough for 300,000 drives.
 MAX_JSON_BYTES = 64 << 20

@@ -9,8 +9,9 @@ import sys
 from array import array
 from collections.abc import Iterable, Sequence
 
+from objstore.core.part_power import HASH_BITS
 from objstore.ring.formats.device_fields import device_of
-from objstore.ring.model import HASH_BITS, Device, InvalidRing, Row
+from objstore.ring.model import Device, InvalidRing, Row
 
 # This fits 2^24 partitions with 4 replicas and 4-byte ids, several hundred times the largest cluster that we know.
 MAX_TABLE_BYTES = 256 << 20

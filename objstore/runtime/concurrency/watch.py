@@ -24,8 +24,6 @@ from objstore.runtime import green
 from objstore.runtime.concurrency.running_time import LOST
 from objstore.runtime.green import TimedOut
 
-__all__ = ["Watch", "compact", "wait_any_readable"]
-
 SWEEP_S = 0.1
 """The resolution of deadlines."""
 

@@ -14,8 +14,6 @@ import platform
 import struct
 from collections.abc import Sequence
 
-__all__ = ["sync_all"]
-
 _CALLS = {"x86_64": (206, 209, 208), "aarch64": (0, 2, 4)}
 """The system call numbers of io_setup, io_submit and io_getevents."""
 _AT_ONCE = 8

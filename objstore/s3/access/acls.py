@@ -10,6 +10,7 @@ from objstore.authz.admission import VersionEffect, VersionState
 from objstore.authz.bucket_access import ENFORCED, OBJECT_ACL, OLD_ACL, BucketAccess, object_grants
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, has_swift_only_readers
 from objstore.core.info import ContainerInfo
+from objstore.http.s3_documents import document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.requested import bound_grants, check_grantees, of_document, of_headers, render_acl, shown_grants
@@ -23,7 +24,6 @@ from objstore.s3.access.settings import (
 from objstore.s3.admission import check_attributes
 from objstore.s3.call import S3Call
 from objstore.s3.object_changes import change_object, head_object
-from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.sharing import require_name
 

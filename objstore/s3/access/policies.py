@@ -15,12 +15,12 @@ from objstore.authz.policy.validation import read_policy
 from objstore.authz.s3_acl import ALL_USERS, Grant, Grants, has_swift_only_readers
 from objstore.core.errors import BadRequest
 from objstore.core.long_values import joined
+from objstore.http.s3_documents import document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.acls import bucket_grants
 from objstore.s3.access.settings import access_of, authorized_info, pieces_of, store_text
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.storage_classes import with_policy
 from objstore.s3.sharing import require_name

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from objstore.authz.bucket_access import BLOCK, BLOCKS, ENFORCED, NO_BLOCKS, OWNERSHIP, OWNERSHIPS
+from objstore.http.s3_documents import document, text_in
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.acls import bucket_grants
 from objstore.s3.access.settings import authorized_info, store
 from objstore.s3.actions import amend
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import document, parsed, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
 
 _XML = "application/xml"

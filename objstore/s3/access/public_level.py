@@ -14,8 +14,8 @@ from xml.etree.ElementTree import Element
 from objstore.authz.policy.document import stored_policy
 from objstore.authz.swift_acl import LISTINGS, REFERRER
 from objstore.client.account import PUBLIC_READ_STATEMENT
-from objstore.client.location import segments_container
-from objstore.s3.protocol.documents import Content, document, text_in
+from objstore.core.segment_names import segments_container
+from objstore.http.s3_documents import Content, document, text_in
 
 SETTABLE_LEVELS = ("no", "read", "list")
 NO_POLICY = "NoSuchBucketPolicy"

@@ -11,10 +11,11 @@ from objstore.authz.iam.grantees import to_shown, to_stored, translated_grants
 from objstore.authz.policy.actions import FULL_CONTROL, READ, READ_ACP, WRITE, WRITE_ACP
 from objstore.authz.s3_acl import GRANTS_MAX, GROUP_URIS, GROUPS, PERMISSIONS, Grant, Grants
 from objstore.core.http.headers import environ_key
+from objstore.http.s3_documents import Content, text_in
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import INFO, InfoService
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import Content, parsed, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 
 _GROUPS = {uri: group for group, uri in GROUP_URIS.items()}

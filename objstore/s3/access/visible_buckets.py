@@ -14,7 +14,7 @@ from objstore.authz.bucket_access import bucket_access
 from objstore.authz.evaluation import session_policy_of
 from objstore.authz.policy.conditions import single_valued
 from objstore.authz.policy.document import AccessPolicy, PolicyRequest, PolicyStatement
-from objstore.authz.policy.identity_policy import S3_ARN
+from objstore.authz.policy.void_statements import S3_ARN
 from objstore.authz.policy.wildcards import resolved
 from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.s3.call import S3Call

@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnavailable
 from objstore.core import s3_signing
+from objstore.core.body_checksum import Checksum
 from objstore.core.errors import InvalidName
 from objstore.core.names import quoted, text_of, wsgi_of
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
@@ -402,7 +403,7 @@ def payload_of(environ: Environ, signed: VerifiedSignature | None) -> Payload | 
     return Payload(source, sha256=sha256, checksum=checksum) if sha256 or checksum is not None else None
 
 
-def _declared(environ: Environ, *, has_trailer: bool) -> tuple[checksums.Checksum | None, str | None]:
+def _declared(environ: Environ, *, has_trailer: bool) -> tuple[Checksum | None, str | None]:
     """Returns the body's checksum from a header and the algorithm of its trailing checksum. Raises S3Error."""
     method = environ["REQUEST_METHOD"]
     if method not in ("PUT", "POST"):

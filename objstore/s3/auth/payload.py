@@ -16,15 +16,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from objstore.core.body_checksum import Checksum
 from objstore.core.errors import BadRequest
-from objstore.core.http.headers import title
+from objstore.core.http.headers import BODY_CHECKSUM, title
 from objstore.http.body import RequestBody
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import BEFORE_COMMIT, UPLOAD_FOOTERS, Environ
 from objstore.http.wsgi.hooks import BeforeCommit, BodyCheck
 from objstore.http.wsgi.response import Response
+from objstore.runtime.checksum import Hasher, hasher
 from objstore.s3.protocol import checksums
-from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error
 
 UNSIGNED = "UNSIGNED-PAYLOAD"
@@ -34,7 +35,7 @@ IS_DIGEST = re.compile(r"[0-9a-f]{64}").fullmatch
 _CHUNK = re.compile(rb"([0-9A-Fa-f]{1,16})(?:;chunk-signature=([0-9a-f]{64}))?\r?\n")
 _LINE_BYTES_MAX = 1024
 _TRAILER_LINES_MAX = 16
-_STORED = title(checksums.STORED)
+_STORED = title(BODY_CHECKSUM)
 EMPTY_SHA256 = hashlib.sha256(b"").hexdigest()
 
 
@@ -115,16 +116,16 @@ class Payload:
         self.algorithm = algorithm = checksum.algorithm if checksum is not None else trailing
         self._body_hash = hashlib.sha256() if sha256 else None
         is_same = algorithm == "sha256" and self._body_hash is not None
-        self._hasher = self._body_hash if is_same else checksums.hasher(algorithm) if algorithm else None
+        self._hasher = self._body_hash if is_same else hasher(algorithm) if algorithm else None
         self._hashers = list({id(each): each for each in (self._body_hash, self._hasher) if each is not None}.values())
-        self._requested: tuple[str, checksums.Hasher] | None = None
+        self._requested: tuple[str, Hasher] | None = None
 
     def find(self, algorithm: str) -> None:
         """Requests this checksum of the body, whatever the client sends. It must be called before the first read."""
         if algorithm == self.algorithm and self._hasher is not None:
             self._requested = algorithm, self._hasher
         else:
-            self._requested = algorithm, checksums.hasher(algorithm)
+            self._requested = algorithm, hasher(algorithm)
             self._hashers.append(self._requested[1])
 
     @property

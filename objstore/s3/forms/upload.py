@@ -13,6 +13,7 @@ from itertools import chain
 from urllib.parse import quote, urlencode, urlsplit
 
 from objstore.core.names import wsgi_of
+from objstore.http.s3_documents import document
 from objstore.http.server.gateways import url_scheme
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -31,7 +32,6 @@ from objstore.s3.forms.reader import UploadForm, invalid_field
 from objstore.s3.forms.signature import claim_of_form
 from objstore.s3.minio_behaviour import stored_target
 from objstore.s3.operations.cors import cors_headers
-from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import S3Target, target_of
 from objstore.s3.routes import check_owner, checked_operation

@@ -30,10 +30,10 @@ from objstore.authz.iam.service import IdentityService
 from objstore.authz.policy.document import ROLE_MARK, AccessPolicy
 from objstore.authz.policy.identity_policy import read_identity_policy
 from objstore.core.errors import BadRequest
+from objstore.http.s3_documents import Content
 from objstore.s3.iam.caller import ActionValues, IamCaller
 from objstore.s3.iam.openid import provider_name
 from objstore.s3.iam.query import Fields, QueryParameters, QueryRefused, invalid, iso_time, members
-from objstore.s3.protocol.documents import Content
 from objstore.s3.protocol.storage_classes import with_policy
 
 T = TypeVar("T")

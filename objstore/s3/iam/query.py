@@ -10,12 +10,12 @@ from urllib.parse import parse_qsl
 from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.core.activity.record import IAM, STS
 from objstore.core.errors import DomainError
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
 from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
-from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 
 Fields = list[tuple[str, Content]]

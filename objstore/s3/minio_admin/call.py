@@ -12,7 +12,7 @@ from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.directory import IamDirectory, IamIdentity
 from objstore.authz.iam.service import IdentityService
 from objstore.authz.policy.admin_actions import for_admin_actions
-from objstore.authz.policy.identity_policy import S3_ARN
+from objstore.authz.policy.void_statements import S3_ARN
 from objstore.http.wsgi.environ import RESELLER, Environ, WSGIApp
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response

@@ -13,12 +13,13 @@ from urllib.parse import urlencode
 
 from objstore.core.snapshots import READS_SNAPSHOT
 from objstore.core.undo import S3_AT
+from objstore.http.s3_documents import Content, element
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3.call import S3Call
 from objstore.s3.operations import listings, objects, tagging, versions
-from objstore.s3.protocol.documents import Content, element, parsed
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.snapshot_buckets import read_snapshot
 from objstore.s3.steps import pace, step

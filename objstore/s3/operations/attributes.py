@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from objstore.core.http.headers import header_name
+from objstore.core.body_checksum import Checksum
+from objstore.core.http.headers import BODY_CHECKSUM, header_name
 from objstore.core.imported_ids import shown_in
 from objstore.core.uploads import PART_NUMBER_MAX, UPLOAD_ID
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3 import encryption
 from objstore.s3.call import VERSION_ID, S3Call
 from objstore.s3.operations.multipart.upload import opened
 from objstore.s3.protocol import checksums, etags, storage_classes
-from objstore.s3.protocol.checksums import Checksum
-from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import invalid_argument
 from objstore.s3.protocol.times import conditional_read, modified
 
@@ -41,7 +41,7 @@ def read(call: S3Call) -> Response:
     encryption.check_read(call, inner)
     if response.status == HTTPStatus.NOT_MODIFIED:
         return Response(response.status, {"last-modified": modified(inner).http_date})
-    etag, stored = etags.etag_of(inner), inner.get(checksums.STORED, "")
+    etag, stored = etags.etag_of(inner), inner.get(BODY_CHECKSUM, "")
     checksum = Checksum.of_object(inner)
     content: list[tuple[str, Content]] = []
     if "ETag" in requested:

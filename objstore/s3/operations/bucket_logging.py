@@ -10,12 +10,13 @@ import time
 from xml.etree.ElementTree import Element
 
 from objstore.core.activity.access_log import DELIVERY_TIME, EVENT_TIME, LOGGING_SYSMETA, BucketLogging
+from objstore.http.s3_documents import Content, document, text_in
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.response import Response, page
 from objstore.s3.access.settings import authorized_info, store
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 
 _ROOT, _KEY_FORMAT = "BucketLoggingStatus", "TargetObjectKeyFormat"

@@ -10,7 +10,7 @@ from objstore.authz.evaluation import denial_by_session, denial_on_account, sess
 from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import GrantedBy, Permission
-from objstore.authz.policy.identity_policy import S3_ARN
+from objstore.authz.policy.void_statements import S3_ARN
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS
 from objstore.core.info import ContainerInfo
 from objstore.core.lifecycle.trash import TrashNotEmpty
@@ -19,6 +19,7 @@ from objstore.core.policy import POLICY_NAME
 from objstore.core.snapshots import SnapshotRefused
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_swift_upload_container
+from objstore.http.s3_documents import Content, document, text_in
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames
@@ -37,7 +38,7 @@ from objstore.s3.iam.caller import IamCaller
 from objstore.s3.operations import object_lock
 from objstore.s3.operations.listings import LISTING_BYTES_MAX
 from objstore.s3.protocol import tags
-from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.target import check_new_bucket
 from objstore.s3.protocol.times import document_time

@@ -18,6 +18,7 @@ from xml.etree.ElementTree import Element
 from objstore.core.activity.record import S3
 from objstore.core.encryption import DEFAULT_KMS_KEY, ENCRYPTION, SSE_KMS, ObjectEncryption
 from objstore.core.names import text_of, wsgi_of
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import WSGIApp
@@ -32,7 +33,7 @@ from objstore.s3.object_changes import change_object, head_object
 from objstore.s3.operations import buckets, deletions
 from objstore.s3.operations.removal_check import check_removal
 from objstore.s3.protocol import storage_classes
-from objstore.s3.protocol.documents import Content, document, parsed
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import check_new_bucket
 

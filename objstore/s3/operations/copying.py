@@ -9,17 +9,20 @@ from urllib.parse import quote
 
 from objstore.authz.condition_values import note_copied_version
 from objstore.core.activity.record import COPY_SOURCE_ACTION
+from objstore.core.body_checksum import FULL_OBJECT, Checksum
 from objstore.core.encryption import default_encryption
-from objstore.core.http.headers import header_name, title
+from objstore.core.http.headers import BODY_CHECKSUM, header_name, title
 from objstore.core.imported_ids import HAS_IMPORTED_IDS, MISSING_VERSION, shown_in
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.snapshots import parse_alias
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import DELETE_MARKER, READ_KEY, UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import COPY_OBSERVER
 from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.runtime.checksum import hasher
 from objstore.s3 import encryption
 from objstore.s3.access.initial import new_object_headers
 from objstore.s3.actions import parse_copy_source
@@ -31,8 +34,6 @@ from objstore.s3.heartbeat import expect_announcement, with_heartbeat
 from objstore.s3.listed_owners import list_owner
 from objstore.s3.operations import object_lock
 from objstore.s3.protocol import checksums, etags, tags
-from objstore.s3.protocol.checksums import Checksum
-from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.metadata import stored_headers, uninherited_headers
 from objstore.s3.protocol.times import conditional_read, document_time, modified
@@ -173,10 +174,10 @@ class _CopyChecksum:
         """Raises S3Error."""
         stored = Checksum.of_object(source_headers)
         algorithm = checksums.requested_algorithm(call.environ) or (stored.algorithm if stored else checksums.DEFAULT)
-        is_same = stored is not None and (stored.algorithm, stored.type) == (algorithm, checksums.FULL_OBJECT)
+        is_same = stored is not None and (stored.algorithm, stored.type) == (algorithm, FULL_OBJECT)
         self.inherited = stored if is_same else None
         self._algorithm = algorithm
-        self._hasher = checksums.hasher(algorithm)
+        self._hasher = hasher(algorithm)
         self._computed: Checksum | None = None
 
     @property
@@ -193,7 +194,7 @@ class _CopyChecksum:
     def footers(self) -> Mapping[str, str]:
         """Implements UploadFooters."""
         self._computed = Checksum(self._algorithm, checksums.text(self._hasher.digest()))
-        return {title(checksums.STORED): self._computed.stored}
+        return {title(BODY_CHECKSUM): self._computed.stored}
 
 
 def _send_copy(

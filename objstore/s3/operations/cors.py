@@ -13,6 +13,7 @@ from objstore.authz.access_keys import is_signed
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.long_values import joined
+from objstore.http.s3_documents import Content, document, text_in
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
@@ -20,7 +21,7 @@ from objstore.s3.access.settings import authorized_info, store_text
 from objstore.s3.call import S3Call
 from objstore.s3.failures import s3_error_of
 from objstore.s3.protocol.cors_rules import RULES_MAX, CorsRule, CorsRules, default_headers, names_in, stored_rules
-from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.settings import S3Settings
 from objstore.s3.standard_messages import NoCorsRuleMatches

@@ -15,6 +15,7 @@ from objstore.core.http.conditional import entity_tags
 from objstore.core.imported_ids import is_foreign
 from objstore.core.names import wsgi_of
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.http.s3_documents import Content, document, text_in
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import CONDITION, DELETE_MARKER
 from objstore.http.wsgi.leading_slash import stored_name
@@ -29,7 +30,7 @@ from objstore.s3.listed_owners import marker_headers
 from objstore.s3.minio_behaviour import stored_target
 from objstore.s3.operations.versions import written_at
 from objstore.s3.protocol import checksums, control_characters, etags
-from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.target import KEY_BYTES_MAX, S3Target
 from objstore.s3.protocol.times import modified

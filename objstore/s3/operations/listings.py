@@ -16,6 +16,7 @@ from objstore.core.errors import BodyTooLarge
 from objstore.core.listing import WRITE_TIMES
 from objstore.core.names import quoted
 from objstore.core.undo import NEXT_MARKER
+from objstore.http.s3_documents import HEAD, NAMESPACE, Content, element
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import ListingRows, Row, rows_of
@@ -23,7 +24,6 @@ from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
 from objstore.s3.listed_owners import owner_elements, owner_of_row
 from objstore.s3.protocol import storage_classes
-from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, element
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.rows import ObjectColumns, escaped_names, objects_of, plain_objects
 from objstore.s3.protocol.times import document_time

@@ -9,12 +9,12 @@ import os
 
 from objstore.core.events.rules import NOTIFICATIONS, dump_notification_rules, stored_notification_rules
 from objstore.core.events.targets import EventTarget
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info, store_text
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.notification_document import notification_rules_of, render_notification_rules
 

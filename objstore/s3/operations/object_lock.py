@@ -8,6 +8,7 @@ from __future__ import annotations
 import time
 
 from objstore.authz.object_lock import LOCK_CHANGE
+from objstore.authz.operation import lock_values
 from objstore.core.imported_ids import shown_in
 from objstore.core.object_lock import (
     BUCKET_LOCK,
@@ -124,7 +125,7 @@ def _head_version(call: S3Call) -> dict[str, str]:
 
 def _change(call: S3Call, change: LockChange) -> Response:
     """Sends the POST that changes a lock. It names the version, so that a concurrent upload gets nothing of it."""
-    amend(call.environ, documents.lock_values(VersionLock(change.retention, change.hold), time.time()))
+    amend(call.environ, lock_values(VersionLock(change.retention, change.hold), time.time()))
     headers = _head_version(call)
     version_id, kept = headers.get(VERSION_ID, "null"), repeated_headers(headers)
     response = call.subrequest(

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from objstore.core import body_checksum
+from objstore.core.body_checksum import Checksum
 from objstore.core.bucket_replication.rules import REPLICATION
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http import ranges
@@ -33,7 +35,6 @@ from objstore.s3.operations.copying import SOURCE_HEADER, copy
 from objstore.s3.operations.multipart.upload import opened
 from objstore.s3.operations.replication_status import status_header
 from objstore.s3.protocol import checksums, etags, storage_classes, tags
-from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.lock_documents import lock_headers
 from objstore.s3.protocol.metadata import s3_response_headers, stored_headers, uninherited_headers
@@ -161,7 +162,7 @@ def _checksum_of_part(call: S3Call, inner: Mapping[str, str], position: int, who
         with suppress(S3Error), opened(call, inner[UPLOAD_ID], is_authorized=True) as upload:
             part = upload.completed_part(position, etags.part_count(etag), etag)
     if part is None or part.checksum is None or str(part.size) != inner.get("content-length"):
-        return {f"{checksums.HEADER}type": whole.type}
+        return {f"{body_checksum.HEADER}type": whole.type}
     return replace(part.checksum, type=whole.type).headers
 
 

@@ -19,6 +19,7 @@ from objstore.core.bucket_replication.rules import (
 )
 from objstore.core.bucket_replication.targets import ReplicationTarget
 from objstore.core.info import ContainerInfo
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS, ReplicationTargetService, TargetsUnavailable
@@ -27,7 +28,6 @@ from objstore.replication.buckets.service import replication_of
 from objstore.replication.buckets.state import ReplicationUnavailable
 from objstore.s3.access.settings import authorized_info, pieces_of, store_text
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.replication_document import render_replication_rules, replication_rules_of
 from objstore.s3.replication_rights import ExportRights

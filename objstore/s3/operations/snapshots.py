@@ -8,6 +8,7 @@ from typing import TypeVar
 from objstore.core.errors import BadRequest
 from objstore.core.snapshots import SCHEDULE_FIELDS, SnapshotSchedule, alias_of, catalog_of, check_snapshot_name
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
@@ -19,7 +20,6 @@ from objstore.object_layer.service import ObjectService, responding
 from objstore.object_layer.snapshots.catalog import BucketSnapshots
 from objstore.s3.access.settings import authorized_info
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.times import document_time
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from functools import partial
 
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 
 _DOCUMENTS: dict[str, tuple[str, Content]] = {

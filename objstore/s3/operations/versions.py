@@ -17,6 +17,7 @@ from objstore.core.row_etag import etag_of_row
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.core.undo import NEXT_MARKER
 from objstore.core.version_names import parse_id
+from objstore.http.s3_documents import HEAD, NAMESPACE, Content, document, element, escaped, text_in
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import Row, rows_of
@@ -33,7 +34,7 @@ from objstore.s3.operations.listings import (
     swift_marker,
 )
 from objstore.s3.protocol import storage_classes
-from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, document, element, escaped, parsed, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.times import document_time
 

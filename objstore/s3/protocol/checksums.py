@@ -12,19 +12,12 @@ from binascii import Error as NotBase64
 from collections.abc import Mapping, MutableMapping
 from typing import Any
 
-from objstore.core.body_checksum import FULL_OBJECT as FULL_OBJECT
-from objstore.core.body_checksum import HEADER as HEADER
-from objstore.core.body_checksum import SIZES as SIZES
-from objstore.core.body_checksum import Checksum as Checksum
+from objstore.core.body_checksum import FULL_OBJECT, HEADER, SIZES, Checksum
 from objstore.core.http.headers import BODY_CHECKSUM, environ_key, header_name
 from objstore.core.memo import by_name
-from objstore.runtime.checksum import Hasher as Hasher
-from objstore.runtime.checksum import hasher as hasher
 from objstore.s3.protocol.errors import S3Error
 
-STORED = BODY_CHECKSUM
-"""The header that stores the checksum. Copies do not inherit it, because a copy of a range has a different one."""
-STORED_KEY = environ_key(STORED)
+STORED_KEY = environ_key(BODY_CHECKSUM)
 COMPOSITE = "COMPOSITE"
 NOT_CHOSEN = "; by=store"
 """The suffix of a stored checksum that the client did not request."""

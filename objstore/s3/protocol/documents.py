@@ -8,20 +8,11 @@ from __future__ import annotations
 from xml.etree.ElementTree import Element
 
 from objstore.http.s3_documents import (
-    HEAD,
-    NAMESPACE,
-    Content,
     MalformedDocument,
-    document,
-    element,
-    escaped,
     read_document,
-    text_in,
 )
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.schemas import SCHEMAS, SchemaCheck
-
-__all__ = ["BODY_BYTES_MAX", "HEAD", "NAMESPACE", "Content", "document", "element", "escaped", "parsed", "text_in"]
 
 BODY_BYTES_MAX = 8 << 20
 """The limit for a request body. 10,000 parts with checksums, or 1,000 long names, need two to three MiB."""

@@ -5,7 +5,8 @@ from __future__ import annotations
 from xml.etree.ElementTree import Element
 
 from objstore.core.encryption import SSE_C, SSE_KMS, SSE_S3, BucketEncryption, ObjectEncryption, is_key_id
-from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.http.s3_documents import Content, document, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 
 ROOT = "ServerSideEncryptionConfiguration"

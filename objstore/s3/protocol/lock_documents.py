@@ -6,7 +6,6 @@ import re
 from collections.abc import Mapping
 from xml.etree.ElementTree import Element
 
-from objstore.authz.operation import lock_values as lock_values
 from objstore.core.object_lock import (
     MODES,
     OFF,
@@ -18,7 +17,8 @@ from objstore.core.object_lock import (
     lock_of,
     parse_date,
 )
-from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.http.s3_documents import Content, document, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
 
 MODE, UNTIL, HOLD = (f"x-amz-object-lock-{name}" for name in ("mode", "retain-until-date", "legal-hold"))

@@ -11,7 +11,8 @@ from xml.etree.ElementTree import Element
 
 from objstore.core.events.rules import EVENT_TYPES, NotificationRule
 from objstore.core.events.targets import target_name_in
-from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.http.s3_documents import Content, document, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.target import KEY_BYTES_MAX
 

@@ -13,9 +13,8 @@ from collections.abc import Collection, Mapping, MutableMapping
 from typing import Any, NamedTuple
 from urllib.parse import unquote_to_bytes
 
-from objstore.core.http.headers import UNDERSCORE, environ_key, lowered
+from objstore.core.http.headers import FIELD_NAME, UNDERSCORE, environ_key, lowered
 from objstore.core.snapshots import SCHEDULE_FIELDS
-from objstore.http.protocol.head import FIELD_NAME
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.target import SUBRESOURCES
 

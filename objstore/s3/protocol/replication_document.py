@@ -15,8 +15,9 @@ from dataclasses import replace
 from xml.etree.ElementTree import Element
 
 from objstore.core.bucket_replication.rules import Destination, ReplicationRule, ReplicationRules
+from objstore.http.s3_documents import Content, document, text_in
 from objstore.s3.protocol import tags
-from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import KEY_BYTES_MAX
 

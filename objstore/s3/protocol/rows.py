@@ -11,7 +11,7 @@ from string import ascii_letters, digits, punctuation
 from typing import Any, NamedTuple
 
 from objstore.core.row_etag import etag_of_row
-from objstore.s3.protocol.documents import escaped
+from objstore.http.s3_documents import escaped
 
 _KEYS = ("bytes", "hash", "name", "content_type", "last_modified")
 """The keys of a container server's row, in its order. The first has a number as its value, and the others strings."""

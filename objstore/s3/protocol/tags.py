@@ -17,7 +17,8 @@ from xml.etree.ElementTree import Element
 
 from objstore.core.http.headers import environ_key
 from objstore.core.object_tags import TAGS_HEADER, decode_tags, encoded_tags, stored_tags, tags_header
-from objstore.s3.protocol.documents import Content, document, parsed
+from objstore.http.s3_documents import Content, document
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 
 Tags = Mapping[str, str]

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
-from objstore.s3.protocol.documents import Content, document, parsed
+from objstore.http.s3_documents import Content, document
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.target import KEY_BYTES_MAX
 

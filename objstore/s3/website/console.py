@@ -5,13 +5,13 @@ The URL that GetBucketWebsite reports is not enough, because a forwarded request
 
 from __future__ import annotations
 
+from objstore.http.s3_documents import document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import S3_REQUEST, WSGIApp
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info
 from objstore.s3.actions import s3_request
 from objstore.s3.call import S3Call
-from objstore.s3.protocol.documents import document
 from objstore.s3.website.hosts import website_host
 
 

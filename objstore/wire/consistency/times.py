@@ -63,9 +63,8 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
-from objstore.core.errors import InvalidTimestamp
 from objstore.core.http.headers import title
-from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.wire.entries import KEY_HEAD
 from objstore.wire.object_read import CHANGED, VERSIONS, WRITTEN
 from objstore.wire.request import POLICY_INDEX

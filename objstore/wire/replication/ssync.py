@@ -61,8 +61,6 @@ MISSING_START, MISSING_END = ":MISSING_CHECK: START", ":MISSING_CHECK: END"
 UPDATES_START, UPDATES_END = ":UPDATES: START", ":UPDATES: END"
 ERROR = ":ERROR:"
 TAKES_NO_COMMIT = "x-backend-accept-no-commit"
-NO_COMMIT = fragments.NO_COMMIT
-"""The subrequest header of a fragment that is not committed yet."""
 
 OFFER_BYTES = 1024
 """The longest offer that is accepted. A real one has about 100 bytes."""

@@ -4,10 +4,10 @@ import shutil
 
 import pytest
 
+from objstore.client.errors import ChannelError
 from objstore.cluster.agent import rollback
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.local.servers import recon_directories, scan_servers
-from objstore.cluster.trust.channel import ChannelError
 from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs

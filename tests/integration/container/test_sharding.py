@@ -15,6 +15,7 @@ from objstore.container.passes.update.daemon import ContainerUpdater, ReportCont
 from objstore.container.report_state import IN_DOUBT, needs_report
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.listing import Selection
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import DEFERRED, FAILURES, PassScope
 from objstore.db import file_copy, live_copy
@@ -22,8 +23,7 @@ from objstore.db.connection import connect
 from objstore.db.container import retired, survey
 from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit
-from objstore.db.merge import ObjectRow
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.shards import ShardingFailed

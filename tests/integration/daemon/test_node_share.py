@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from objstore.daemon.node_share import NodeShares, belongs_to_process, can_connect, members_of, own_member, predecessors
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.ring.model import Ring
 from tests.support.clock import SimClock
 from tests.support.identities import OPEN

@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from objstore.http.server.listener import ServerLimits
+from objstore.http.server.limits import ServerLimits
 from objstore.runtime import green
 from tests.support.http import running_server
 

@@ -6,7 +6,7 @@ import os
 import pytest
 from greenlet import greenlet
 
-from objstore.http.server.listener import ServerLimits
+from objstore.http.server.limits import ServerLimits
 from objstore.runtime import green
 from tests.support.http import RawClient, running_server, wait_until
 

@@ -19,12 +19,13 @@ from pathlib import Path
 import pytest
 
 from objstore.core import pickles
+from objstore.core.part_power import HASH_BITS
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import PassScope
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.replication.objects.rsync import RsyncPush, RsyncResult
 from objstore.ring.formats.ring_file import save
-from objstore.ring.model import HASH_BITS, Ring, RingHeader
+from objstore.ring.model import Ring, RingHeader
 from tests.support.clock import SimClock
 from tests.support.object_server import SECRETS, LineBody, ObjectNode
 from tests.support.replication import LoneServer, run_pass

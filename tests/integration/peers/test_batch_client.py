@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.batch_client import RETRY_BATCH_S, BatchClient, ObjectQuery
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts

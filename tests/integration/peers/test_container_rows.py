@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.container_rows import NO_RESPONSE, ContainerRows, RowResponse
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
 from objstore.runtime import green
 from objstore.runtime.concurrency import running_time

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.queue_rows import QueueRows, Removal
 from objstore.wire.container_update import ContainerUpdate

@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from objstore.consistency.sync_state import SyncStateStore, mark_stale
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.peers.database_replication import DatabasePeers
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls

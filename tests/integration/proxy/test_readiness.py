@@ -9,7 +9,7 @@ import pytest
 
 from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.core.policy import Policies
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.readiness import ReadinessQuestion
 from objstore.peers.exchange import BackendCaller
 from objstore.proxy.readiness import service, survey

@@ -11,11 +11,12 @@ import pytest
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import ReplicaSlots, replica_slots_of
 from objstore.consistency.sync_state import mark_stale
+from objstore.core.part_power import HASH_BITS
 from objstore.proxy.app import app_factory
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.ring import reload
 from objstore.ring.formats.ring_file import load, save
-from objstore.ring.model import HASH_BITS, Move, ReplicaLocation, Ring, RingHeader
+from objstore.ring.model import Move, ReplicaLocation, Ring, RingHeader
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency.times import STALE_HEADERS, primaries_header
 from tests.support.database_replicas import Replicas

@@ -10,9 +10,9 @@ import pytest
 
 from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.shard_upkeep import ShardUpkeep
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
 from objstore.db.maintenance.reclaim import reclaim
-from objstore.db.merge import ObjectRow
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.proxy.shards import merged_rows
 from objstore.wire import shard_range

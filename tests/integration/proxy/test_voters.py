@@ -9,9 +9,10 @@ import pytest
 from objstore.config.cluster import load_cluster
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.sync_state import NONE, SyncStateStore
+from objstore.core.part_power import HASH_BITS
 from objstore.proxy.app import app_factory
 from objstore.ring.formats.ring_file import load, save
-from objstore.ring.model import HASH_BITS, ReplicaLocation, Ring, RingHeader
+from objstore.ring.model import ReplicaLocation, Ring, RingHeader
 from objstore.wire.consistency.times import STALE_HEADERS, primaries_header
 from tests.support.database_replicas import Replicas
 from tests.support.rings import make_device

@@ -10,7 +10,7 @@ from objstore.daemon import database_auditor
 from objstore.daemon.pass_ import EVERYTHING, FAILURES
 from objstore.db import live_copy, on_disk
 from objstore.db.database import Database
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.replication import rsync_process

@@ -10,10 +10,10 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import mark_stale
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
 from objstore.db import losses, second_copy
 from objstore.db.damage import Loss
-from objstore.db.merge import ObjectRow
 from objstore.middleware.limits.account_quotas import AccountQuotas
 from objstore.proxy.filter_services import bucket_names
 from objstore.replication.databases import healing

@@ -9,9 +9,9 @@ import pytest
 from objstore.container.passes.lifecycle.snapshots import SnapshotUpkeep
 from objstore.container.passes.shard.shard_map import StepKind
 from objstore.core.entries import entry_name
+from objstore.core.object_row import ObjectRow
 from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE
 from objstore.db.container import seals
-from objstore.db.merge import ObjectRow
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_layer.snapshots import catalog
 from objstore.peers.seals import DatabaseSeals

@@ -5,8 +5,9 @@ import json
 import pytest
 
 from objstore.authz.policy.document import PolicyRequest
-from objstore.authz.policy.identity_policy import S3_ARN, stored_identity_policy
+from objstore.authz.policy.identity_policy import stored_identity_policy
 from objstore.authz.policy.minio_policies import identity_policy, with_supplements, without_supplements
+from objstore.authz.policy.void_statements import S3_ARN
 
 BUCKETS, OBJECTS = ("photos", "photos2", "app-logs"), ("photos/a", "photos/d/", "photos2/cats", "photos2/app-logs")
 MATCHED_ON_MINIO = {

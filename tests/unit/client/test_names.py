@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.client.errors import ClientError
-from objstore.client.location import RemoteLocation, is_remote, parse, segments_container
+from objstore.client.location import RemoteLocation, is_remote, parse
 from objstore.client.transfer.file_names import InvalidFileName, name_of, parts_of
 from objstore.client.transfer.merge_join import merge_join
 from objstore.client.transfer.segments import (
@@ -19,6 +19,7 @@ from objstore.client.transfer.segments import (
     read_manifest,
     segments_prefix,
 )
+from objstore.core.segment_names import segments_container
 
 names = st.text(st.characters(codec="utf-8", exclude_characters="\0"), min_size=1, max_size=20)
 wild = st.text(st.characters(codec="utf-8"), max_size=60)

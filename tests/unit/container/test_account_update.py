@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.container.account_update import WAIT_MAX_S
-from objstore.http.client.api import ConnectFailed, ConnectTimedOut, PeerTimedOut
+from objstore.http.client.errors import ConnectFailed, ConnectTimedOut, PeerTimedOut
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime import green
 from tests.support.backends import container_server

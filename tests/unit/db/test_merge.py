@@ -2,16 +2,9 @@
 
 import pytest
 
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import InvalidTimestamp
-from objstore.db.merge import (
-    ContainerRow,
-    ObjectRow,
-    encoded_times,
-    merge_container,
-    merge_object,
-    merge_objects,
-    split_bytes,
-)
+from objstore.db.merge import ContainerRow, encoded_times, merge_container, merge_object, merge_objects, split_bytes
 
 T = "17000000{:02d}.00000".format
 

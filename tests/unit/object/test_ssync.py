@@ -6,10 +6,11 @@ from array import array
 
 import pytest
 
+from objstore.core.part_power import HASH_BITS
 from objstore.core.timestamp import Timestamp
 from objstore.object.handlers.ssync import needed_parts
 from objstore.ring.formats.ring_file import save
-from objstore.ring.model import HASH_BITS, Ring, RingHeader
+from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.checksum import crc32c, crc_text
 from objstore.storage.resolve import resolve
 from objstore.wire.replication.ssync import Offer

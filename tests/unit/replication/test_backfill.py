@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from objstore.consistency.sync_state import SyncStateStore, mark_stale
-from objstore.http.client.api import PeerTimedOut
+from objstore.http.client.errors import PeerTimedOut
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.replication.backfill import RING_KNOWN_S, Backfill

@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from objstore.consistency.fault_tolerance import fewest_available
+from objstore.core.part_power import HASH_BITS
 from objstore.ring import local
 from objstore.ring.builder.dispersion import dispersion_graph
 from objstore.ring.builder.new_device import NewDevice
@@ -15,7 +16,7 @@ from objstore.ring.builder.plan import TierPlan
 from objstore.ring.builder.state import BuilderError, RingBuilder
 from objstore.ring.builder.workspace import NO_FAULTS, Workspace
 from objstore.ring.lookup import partitions_of
-from objstore.ring.model import HASH_BITS, Ring, RingHeader
+from objstore.ring.model import Ring, RingHeader
 from tests.support.large_cluster import build_ring
 from tests.support.rings import make_device
 

@@ -5,8 +5,9 @@ from array import array
 
 import pytest
 
+from objstore.core.part_power import HASH_BITS
 from objstore.ring.formats.ring_file import load, save
-from objstore.ring.model import HASH_BITS, InvalidRing, Move, Ring, RingHeader
+from objstore.ring.model import InvalidRing, Move, Ring, RingHeader
 from objstore.ring.moves import KEY, moves_between, moves_of
 from objstore.ring.reload import CHECK_INTERVAL_S, GRACE_INTERVALS, ReloadingRing
 from tests.support.clock import SimClock

@@ -4,10 +4,10 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
+from objstore.http.s3_documents import document
 from objstore.http.wsgi.response import Response
 from objstore.runtime import green
 from objstore.s3.heartbeat import with_heartbeat
-from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from tests.support.pipeline import make_environ
 

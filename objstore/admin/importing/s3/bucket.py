@@ -27,8 +27,8 @@ from objstore.client.errors import ClientError, Stopped
 from objstore.client.s3 import S3Client, S3Refused, response_document
 from objstore.copying.errors import NotCopyable
 from objstore.copying.s3.acls import grant_headers, grants_of
+from objstore.http.s3_documents import document, text_in
 from objstore.http.status import HTTPStatus
-from objstore.s3.protocol.documents import document, text_in
 
 _AFTER_OBJECTS = ("tagging", "cors", "website", POLICY, "acl")
 """The whole policy follows the objects, because it may deny the import's own requests."""

@@ -32,6 +32,7 @@ from objstore.core.http.headers import environ_key, header_name
 from objstore.core.info import ContainerInfo
 from objstore.core.names import wsgi_of
 from objstore.core.uploads import UPLOAD_ID
+from objstore.http.s3_documents import document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse
@@ -39,7 +40,6 @@ from objstore.http.wsgi.response import Response
 from objstore.s3.auth.authentication import VerifiedSignature
 from objstore.s3.call import S3Call
 from objstore.s3.minio_behaviour import MinioBehaviour
-from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.target import SUBRESOURCES, target_of
 from objstore.s3.routes import checked_operation

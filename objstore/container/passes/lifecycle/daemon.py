@@ -44,8 +44,8 @@ from objstore.core.version_names import BACKDATE_MAX_S
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, PassReport, PassScope
 from objstore.daemon.rest import RestRule, all_but
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts

@@ -13,6 +13,7 @@ from objstore.container.passes.lifecycle.bucket import LifecycleBucket
 from objstore.container.passes.lifecycle.candidate import CHANGED_SINCE, CandidateKept
 from objstore.container.passes.lifecycle.listing import listed_parts
 from objstore.container.passes.lifecycle.removal import CandidateCheck, LifecycleRemover
+from objstore.core.entries import BODY_OF
 from objstore.core.errors import DomainError
 from objstore.core.lifecycle.plan import DueRemoval
 from objstore.core.lifecycle.transitions import next_class
@@ -26,7 +27,6 @@ from objstore.daemon.pass_ import FAILURES
 from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.internal_client import ListingFailed
 from objstore.http.wsgi.moves import MOVES, MoveService
-from objstore.object_access.shared_bodies import BODY_OF
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import WRITTEN

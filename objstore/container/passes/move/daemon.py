@@ -33,8 +33,8 @@ from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.container.moved import move_in
 from objstore.db.database import Database, Databases
 from objstore.db.location import Location
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.http.wsgi.moves import MOVES, MoveService, StoredRecord
 from objstore.peers.node_client import NodeClient, Reply, Timeouts

@@ -26,8 +26,8 @@ from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import DEFERRED, FAILURES, Counts, PassReport, PassScope
 from objstore.daemon.rest import RestRule, all_but
 from objstore.daemon.sharding_reports import SHARD_CHANGES, ShardingReport
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.shard_maps import SHARD_MAPS
 from objstore.peers.node_client import NodeClient, Reply, Timeouts

@@ -18,7 +18,7 @@ from objstore.authz.removal import REMOVAL_HEADER
 from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
-from objstore.http.client.api import PeerError
+from objstore.http.client.errors import PeerError
 from objstore.http.client.external import Headers, ServiceError, StreamedServiceResponse
 from objstore.http.status import HTTPStatus, is_success
 

@@ -26,18 +26,18 @@ from objstore.container.passes.sync.peer import KNOWN, RemoteCluster, RowSyncRes
 from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.encryption import needs_customer_key
 from objstore.core.entries import LATEST_MARKER, entry_id, key_of, names_entry, null_name, null_position
-from objstore.core.errors import DomainError, InvalidTimestamp
+from objstore.core.errors import DomainError
 from objstore.core.http.headers import RESPONSE_HEADERS
 from objstore.core.info import ObjectInfo
 from objstore.core.names import RESERVED
 from objstore.core.reference_limits import DYNAMIC_READS, EVERYTHING, LIMITED_WRITER, READS
-from objstore.core.timestamp import ZERO, Timestamp, decode
+from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp, decode
 from objstore.core.uploads import UPLOAD_ID, is_id
 from objstore.core.version_names import NULL
 from objstore.db.container.broker import ContainerStat
 from objstore.db.container.shards import root_of
 from objstore.db.container.sync_rows import SyncRow
-from objstore.http.client.api import PeerError
+from objstore.http.client.errors import PeerError
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, InfoService
 from objstore.http.wsgi.internal_client import InternalClient

@@ -57,8 +57,8 @@ from objstore.db.location import CONTAINERS, Location
 from objstore.db.on_disk import FileSignature, file_signature
 from objstore.db.pending import unmerged
 from objstore.db.replication.summary import container_stat_of
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import is_success
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.node_client import NodeClient, Timeouts

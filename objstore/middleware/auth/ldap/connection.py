@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from objstore.authz.access_keys import UserDirectoryUnavailable
-from objstore.http.client.api import PeerError
 from objstore.http.client.dial import Route, start_tls
+from objstore.http.client.errors import PeerError
 from objstore.http.transport.stream import PlainStream, Stream
 from objstore.runtime.green import TimedOut, monotonic
 
@@ -28,7 +28,6 @@ with warnings.catch_warnings():
     from ldap3.strategy.sync import SyncStrategy
     from ldap3.utils.conv import escape_filter_chars
 
-__all__ = ["LdapEntry", "LdapUnavailable", "LdapConnection", "LdapServer", "and_filter", "check_filter", "escaped"]
 
 _RESPONSE_BYTES = 4 << 20
 _START_TLS = "1.3.6.1.4.1.1466.20037"

@@ -29,8 +29,8 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from urllib.parse import quote, unquote
 
-from objstore.authz import built_in_users
 from objstore.authz.access_keys import UserDirectoryUnavailable
+from objstore.authz.built_in_users import CLUSTER_OWNER
 from objstore.authz.namesakes import generation_name
 from objstore.config.settings import SettingProblem
 from objstore.config.site import SitePairing
@@ -41,8 +41,6 @@ from objstore.middleware.auth.tempauth.users import User
 
 KEY_LINE = "access_key_"
 CHOSEN_LINE = "owner_key"
-CLUSTER_OWNER = built_in_users.CLUSTER_OWNER
-"""The user that `objstore up` creates for the person who runs the cluster."""
 _CHOSEN_ID_MIN, _CHOSEN_SECRET_MIN = 3, 8
 """The minimum lengths in bytes, which are those of MinIO."""
 _CHOSEN_MAX = 1024

@@ -13,10 +13,9 @@ from objstore.authz.reasons import BUCKET_ACL, NO_RULE, OBJECT_ACL, describe_rea
 from objstore.core.activity.actions import BUCKET, OBJECT, SERVICE, s3_action, s3_selector, swift_action
 from objstore.core.activity.record import S3, SWIFT, AccessLogFacts, RequestItem, RequestRecord
 from objstore.core.activity.redaction import redacted_target
-from objstore.http.server.gateways import TLS_VERSION
 from objstore.http.status import CLIENT_CLOSED_REQUEST, error_name
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ, ExchangeRecord
+from objstore.http.wsgi.environ import TLS_VERSION, Environ, ExchangeRecord
 from objstore.http.wsgi.request_notes import NotedItem, Reason, RequestNotes, notes_of
 
 ENVIRON_KEYS = (

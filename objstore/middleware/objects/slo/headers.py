@@ -10,7 +10,6 @@ from objstore.wire.object_read import ETAG_IS_AT, WHOLE_IF_PRESENT
 FLAG = "x-static-large-object"
 SLO_ETAG = "x-object-sysmeta-slo-etag"
 SLO_SIZE = "x-object-sysmeta-slo-size"
-OVERRIDE_ETAG = ROW_ETAG
 _ETAG_IS_AT, _IGNORE_RANGE = environ_key(ETAG_IS_AT), environ_key(WHOLE_IF_PRESENT)
 
 
@@ -55,7 +54,7 @@ def client_headers(headers: dict[str, str], etag: str) -> dict[str, str]:
     found = {
         name: value
         for name, value in headers.items()
-        if name not in (SLO_ETAG, SLO_SIZE, OVERRIDE_ETAG, "content-length", "content-range")
+        if name not in (SLO_ETAG, SLO_SIZE, ROW_ETAG, "content-length", "content-range")
     }
     found["x-manifest-etag"] = headers.get("etag", "").strip('"')
     found["etag"] = f'"{etag}"'

@@ -38,10 +38,11 @@ from objstore.middleware.objects.slo.client_manifest import (
     TooManySegments,
     parse,
 )
-from objstore.middleware.objects.slo.headers import FLAG, OVERRIDE_ETAG, SLO_ETAG, SLO_SIZE, is_manifest, without_bytes
+from objstore.middleware.objects.slo.headers import FLAG, SLO_ETAG, SLO_SIZE, is_manifest, without_bytes
 from objstore.middleware.objects.slo.manifest import Segment, SloManifest
 from objstore.middleware.objects.slo.settings import SEGMENT_BYTES_MIN, SloSettings
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire.container_update import ROW_ETAG
 
 _log = logging.getLogger("objstore.slo")
 _ROOT = "upload"
@@ -206,13 +207,13 @@ class SloPut:
         environ["CONTENT_LENGTH"] = str(len(body))
         environ[keys.CONTENT_TYPE_PARAMETERS] = f";swift_bytes={manifest.size}"
         stored_etag = _md5(body)
-        row_parameters = split(environ.get(environ_key(OVERRIDE_ETAG), ""))[1]
+        row_parameters = split(environ.get(environ_key(ROW_ETAG), ""))[1]
         for name, value in (
             (FLAG, "True"),
             ("etag", stored_etag),
             (SLO_ETAG, etag),
             (SLO_SIZE, str(manifest.size)),
-            (OVERRIDE_ETAG, joined(stored_etag, {**row_parameters, "slo_etag": etag})),
+            (ROW_ETAG, joined(stored_etag, {**row_parameters, "slo_etag": etag})),
         ):
             environ[environ_key(name)] = value
         response = call(self._app, environ)

@@ -8,8 +8,8 @@ from objstore.config.settings import reads
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import policy_directory
 from objstore.daemon.context import DaemonContext
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.reconstruct.catch_up import CatchUpCheck
 from objstore.object.passes.reconstruct.daemon import NAME, ObjectReconstructor

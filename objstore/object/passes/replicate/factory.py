@@ -8,8 +8,8 @@ from functools import partial
 from objstore.config.settings import reads
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.daemon.context import DaemonContext
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.daemon import HandoffOptions, ObjectReplicator
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings

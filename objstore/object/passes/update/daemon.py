@@ -27,8 +27,8 @@ from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.recon import QUARANTINED_ITEMS
 from objstore.daemon.rest import RestRule, all_but
-from objstore.http.client.api import ConnectionPool
 from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.update.batch import UpdateBatch

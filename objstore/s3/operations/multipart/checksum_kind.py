@@ -13,10 +13,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from objstore.core.body_checksum import FULL_OBJECT, SIZES, Checksum
 from objstore.core.row_etag import split
-from objstore.runtime.checksum import combined
+from objstore.runtime.checksum import combined, hasher
 from objstore.s3.protocol import checksums
-from objstore.s3.protocol.checksums import COMPOSITE, FULL_OBJECT, Checksum
+from objstore.s3.protocol.checksums import COMPOSITE
 from objstore.s3.protocol.errors import S3Error
 
 _TYPES: dict[str, tuple[str, ...]] = {
@@ -24,7 +25,7 @@ _TYPES: dict[str, tuple[str, ...]] = {
     "crc32c": (COMPOSITE, FULL_OBJECT),
     "crc64nvme": (FULL_OBJECT,),
 }
-_TYPES |= {name: (COMPOSITE,) for name in checksums.SIZES if name not in _TYPES}
+_TYPES |= {name: (COMPOSITE,) for name in SIZES if name not in _TYPES}
 """The checksum types that each algorithm supports. The first is the default. Only CRCs can be combined."""
 
 
@@ -75,10 +76,10 @@ class ChecksumKind:
                 return None
             values.append((b64decode(checksum.value), size))
         if self.type == COMPOSITE:
-            hasher = checksums.hasher(self.algorithm)
-            hasher.update(b"".join([value for value, _ in values]))
-            return Checksum(self.algorithm, f"{checksums.text(hasher.digest())}-{len(values)}", COMPOSITE)
+            digest = hasher(self.algorithm)
+            digest.update(b"".join([value for value, _ in values]))
+            return Checksum(self.algorithm, f"{checksums.text(digest.digest())}-{len(values)}", COMPOSITE)
         total = 0
         for value, size in values:
             total = combined(self.algorithm, total, int.from_bytes(value, "big"), size)
-        return Checksum(self.algorithm, checksums.text(total.to_bytes(checksums.SIZES[self.algorithm], "big")))
+        return Checksum(self.algorithm, checksums.text(total.to_bytes(SIZES[self.algorithm], "big")))

@@ -19,8 +19,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 from xml.etree.ElementTree import Element
 
+from objstore.core import body_checksum
+from objstore.core.body_checksum import SIZES, Checksum
 from objstore.core.encryption import ENCRYPTION
-from objstore.core.http.headers import environ_key
+from objstore.core.http.headers import BODY_CHECKSUM, environ_key
 from objstore.core.names import quoted, text_of
 from objstore.core.row_etag import joined
 from objstore.core.uploads import (
@@ -33,6 +35,7 @@ from objstore.core.uploads import (
     S3_ETAG,
     UPLOAD_ID,
 )
+from objstore.http.s3_documents import Content, document, text_in
 from objstore.http.server.gateways import url_scheme
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -54,8 +57,7 @@ from objstore.s3.operations.multipart.policy_values import STORED as POLICY_VALU
 from objstore.s3.operations.multipart.policy_values import continued_id, stored_values
 from objstore.s3.operations.multipart.upload import KIND, kind_of, missing, opened
 from objstore.s3.protocol import checksums, storage_classes
-from objstore.s3.protocol.checksums import Checksum
-from objstore.s3.protocol.documents import Content, document, parsed, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.wire.container_update import ROW_ETAG, SENT_OVERRIDE
 
@@ -107,7 +109,7 @@ def _complete_or_replay(call: S3Call, upload_id: str, requested: Sequence[Reques
         record = upload.completion_record(_etag(requested)) if is_valid else None
     if record is None:
         raise missing(upload_id)
-    stored, version = record.get(checksums.STORED, ""), record.get(COMPLETED_VERSION, "")
+    stored, version = record.get(BODY_CHECKSUM, ""), record.get(COMPLETED_VERSION, "")
     checksum, is_chosen = Checksum.load(stored), checksums.is_client_requested(stored)
     return _response(call, _Result(record.get(S3_ETAG, ""), checksum, version, is_chosen, record.get(ENCRYPTION, "")))
 
@@ -144,7 +146,7 @@ def requested_parts(root: Element) -> list[RequestedPart]:
         number, etag = text_in(element, "PartNumber") or "", text_in(element, "ETag")
         if not (number.isascii() and number.isdigit()) or etag is None:
             raise S3Error("MalformedXML", "Every Part element must have a PartNumber and an ETag.")
-        stated = {name: text_in(element, f"Checksum{name.upper()}") for name in checksums.SIZES}
+        stated = {name: text_in(element, f"Checksum{name.upper()}") for name in SIZES}
         values = {name: value for name, value in stated.items() if value}
         found.append(RequestedPart(int("0" + number.lstrip("0")[:9]), etag.strip('"').lower(), values))
         if len(found) > PART_NUMBER_MAX:
@@ -197,8 +199,8 @@ def _check_checksum(call: S3Call, kind: ChecksumKind | None, found: Checksum | N
     type_ = call.environ.get("HTTP_X_AMZ_CHECKSUM_TYPE")
     if kind is not None and kind.is_chosen and type_ not in (None, kind.type):
         raise S3Error("InvalidRequest", f"The upload was created with the checksum type {kind.type}.")
-    for algorithm in checksums.SIZES:
-        stated: str | None = call.header(checksums.HEADER + algorithm)
+    for algorithm in SIZES:
+        stated: str | None = call.header(body_checksum.HEADER + algorithm)
         if stated is None:
             continue
         if found is None or found.algorithm != algorithm:
@@ -260,7 +262,7 @@ def _store_object(
     if upload.is_native and (values := stored_values(call, names_uploader=False)):
         headers[environ_key(POLICY_VALUES)] = values
     known = {S3_ETAG: result.etag, POLICY_VALUES: stored_values(call), ENCRYPTION: result.encryption}
-    record = {name: value for name, value in {**known, checksums.STORED: stored_checksum}.items() if value}
+    record = {name: value for name, value in {**known, BODY_CHECKSUM: stored_checksum}.items() if value}
     store = partial(ObjectService.complete_upload, upload=upload.id, record=record, unused=unused, chosen=parts)
     put = partial(call.forward, "PUT", query=_PUT_MANIFEST, headers=headers, condition=condition)
     response = put(facts={keys.OBJECT_CALL: store, keys.SEGMENTS: segments})

@@ -16,11 +16,11 @@ from objstore.core.uploads import (
     swift_upload_container,
     upload_name,
 )
+from objstore.http.s3_documents import Content
 from objstore.s3.call import S3Call
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.operations.multipart.upload import UploadAccounts, rows_of, uploads_of
 from objstore.s3.protocol import storage_classes
-from objstore.s3.protocol.documents import Content
 
 _SWIFTS_MARKER = re.compile(r"(.+)/([A-Za-z0-9_=-]{48})", re.DOTALL).fullmatch
 _SWIFTS_PART = re.compile(r"(.+/[A-Za-z0-9_=-]{48}/)[0-9]+", re.DOTALL).fullmatch

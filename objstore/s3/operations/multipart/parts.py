@@ -6,11 +6,14 @@ import re
 from collections.abc import Mapping
 from functools import partial
 
-from objstore.core.http.headers import environ_key, title
+from objstore.core import body_checksum
+from objstore.core.body_checksum import Checksum
+from objstore.core.http.headers import BODY_CHECKSUM, environ_key, title
 from objstore.core.http.ranges import ByteSpan
 from objstore.core.imported_ids import shown_in
 from objstore.core.names import quoted
 from objstore.core.uploads import CHECKSUM_PARAMETER, KEY, PART_NUMBER_MAX
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
@@ -30,8 +33,6 @@ from objstore.s3.operations.multipart.open_uploads import kind_elements
 from objstore.s3.operations.multipart.policy_values import as_uploader_if_denied, continued_id
 from objstore.s3.operations.multipart.upload import KIND, UploadAccounts, kind_of, opened
 from objstore.s3.protocol import checksums, storage_classes
-from objstore.s3.protocol.checksums import Checksum
-from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.times import document_time, modified
 from objstore.wire.container_update import ROW_ETAG
@@ -67,7 +68,7 @@ def put(call: S3Call) -> Response:
     headers = {"etag": f'"{etag}"', **encryption.response_headers(call, response.headers)}
     checksum = call.payload.checksum or (call.payload.found if kind is not None and kind.is_chosen else None)
     if checksum is not None:
-        headers[checksums.HEADER + checksum.algorithm] = checksum.value
+        headers[body_checksum.HEADER + checksum.algorithm] = checksum.value
     return Response(HTTPStatus.OK, headers)
 
 
@@ -115,7 +116,7 @@ class _PartFooters:
         if found is None:
             return self._payload.footers()
         row = f"; {CHECKSUM_PARAMETER}={found.algorithm}:{found.value}"
-        return {title(checksums.STORED): found.stored, _ROW_ETAG: row}
+        return {title(BODY_CHECKSUM): found.stored, _ROW_ETAG: row}
 
 
 def _copy(call: S3Call, upload: str, number: int) -> Response:

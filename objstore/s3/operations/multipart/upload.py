@@ -9,6 +9,7 @@ from typing import NamedTuple
 from urllib.parse import quote, unquote
 
 from objstore.core.row_etag import split
+from objstore.http.s3_documents import Content
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.subrequest import SubResponse, call_with_errors
@@ -18,7 +19,6 @@ from objstore.object_layer.uploads import StoredUpload, UploadContainer
 from objstore.s3.call import S3Call
 from objstore.s3.operations.listings import LISTING_BYTES_MAX
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
-from objstore.s3.protocol.documents import Content
 from objstore.s3.protocol.errors import S3Error
 
 KIND = "x-object-sysmeta-objstore-upload"

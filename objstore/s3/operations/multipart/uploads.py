@@ -13,6 +13,7 @@ from objstore.authz.s3_acl import stored_grants
 from objstore.core.http.headers import environ_key
 from objstore.core.row_etag import joined
 from objstore.core.uploads import CHECKSUM_PARAMETER, UPLOAD_ID
+from objstore.http.s3_documents import Content, document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
@@ -34,7 +35,6 @@ from objstore.s3.operations.multipart.open_uploads import (
 )
 from objstore.s3.operations.multipart.upload import KIND, UploadAccounts, missing
 from objstore.s3.protocol import storage_classes, tags
-from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.metadata import stored_headers, uninherited_headers
 from objstore.s3.protocol.times import document_time
 from objstore.s3.sharing import claim_for_upload

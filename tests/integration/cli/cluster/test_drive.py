@@ -14,13 +14,13 @@ from objstore.admin.rings import RingAdmin
 from objstore.cli.cluster.ring_changes import execute_change
 from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.cli.terminal import CommandError, Terminal
+from objstore.client.errors import ChannelError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.rebalance.changes import Continue
 from objstore.cluster.rebalance.coordinator import VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.state.ring_manifest import RingSet
-from objstore.cluster.trust.channel import ChannelError
 from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk.fs import Fs

@@ -4,12 +4,13 @@ import json
 
 import pytest
 
+from objstore.client.errors import ChannelError
 from objstore.cluster.agent.app import ROUTES
 from objstore.cluster.state import members as files
 from objstore.cluster.state.members import read
 from objstore.cluster.state.ring_pack import packed
 from objstore.cluster.trust import join_token as tokens
-from objstore.cluster.trust.channel import AgentPeer, ChannelError, WrongCertificate, exchange
+from objstore.cluster.trust.channel import AgentPeer, WrongCertificate, exchange
 from objstore.cluster.trust.signature import signed
 from objstore.http.transport.tls import server_context
 from objstore.runtime import green

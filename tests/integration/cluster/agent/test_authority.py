@@ -7,12 +7,12 @@ import shutil
 import pytest
 
 from objstore.cli.cluster.options import tls_options
+from objstore.client.errors import ChannelError
 from objstore.cluster.agent import join
 from objstore.cluster.agent.rpc import AgentRefused
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.cluster.local.tls_authority import certificates_in, is_issued_by, key_text, keys_in, names_of
-from objstore.cluster.trust.channel import ChannelError
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 

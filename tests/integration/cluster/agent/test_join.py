@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.client.errors import ChannelError
 from objstore.cluster.agent import join
 from objstore.cluster.agent.join import JoinError
 from objstore.cluster.directory import ClusterDirectory
@@ -21,7 +22,7 @@ from objstore.cluster.rebalance.node_addresses import address_of
 from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.state.members import MembersError, read
 from objstore.cluster.state.node_state import differing_rings
-from objstore.cluster.trust.channel import ChannelError, WrongCertificate
+from objstore.cluster.trust.channel import WrongCertificate
 from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
 from objstore.ring.formats.ring_file import load

@@ -8,8 +8,9 @@ import pytest
 
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.cluster.status import consistency
+from objstore.core.part_power import HASH_BITS
 from objstore.ring.formats.ring_file import save
-from objstore.ring.model import HASH_BITS, Ring, RingHeader
+from objstore.ring.model import Ring, RingHeader
 from tests.support.cluster import Cluster
 from tests.support.rings import make_device
 

@@ -6,16 +6,10 @@ import socket
 import pytest
 
 from objstore.http.client import connecting
-from objstore.http.client.api import (
-    LAST_CHUNK,
-    BadResponse,
-    ConnectFailed,
-    ConnectionPool,
-    PeerBroken,
-    PeerTimedOut,
-    chunk_head,
-    request,
-)
+from objstore.http.client.api import request
+from objstore.http.client.errors import BadResponse, ConnectFailed, PeerBroken, PeerTimedOut
+from objstore.http.client.pool import ConnectionPool
+from objstore.http.protocol.framing import LAST_CHUNK, chunk_head
 from objstore.http.server.sink import ClientSink
 from objstore.http.transport.stream import PlainStream
 from objstore.runtime import green

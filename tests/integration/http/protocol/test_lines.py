@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.http.protocol.lines import LINE_BYTES_AT_MOST, LineError, LineResponder, LineScanner
-from objstore.http.server.listener import ServerLimits
+from objstore.http.server.limits import ServerLimits
 from objstore.http.wsgi.response import Response, plain
 from tests.support.http import running_server
 

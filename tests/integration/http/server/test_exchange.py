@@ -2,7 +2,8 @@
 
 import pytest
 
-from objstore.http.client.api import ConnectionPool, request
+from objstore.http.client.api import request
+from objstore.http.client.pool import ConnectionPool
 from tests.support.http import running_server
 from tests.support.identities import OPEN
 

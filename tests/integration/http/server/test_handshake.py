@@ -11,9 +11,10 @@ import pytest
 from objstore.cluster.trust.traffic_tls import tls_context
 from objstore.core.http.headers import environ_key
 from objstore.core.traffic import TrafficMode
-from objstore.http.client.api import ConnectionPool, PeerError, PeerTimedOut, request
-from objstore.http.client.errors import AuthenticationFailed
+from objstore.http.client.api import request
+from objstore.http.client.errors import AuthenticationFailed, PeerError, PeerTimedOut
 from objstore.http.client.peer_identity import ClusterIdentity
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.client.refusals import PeerRefusals
 from objstore.http.protocol.head import head_bytes
 from objstore.http.server.handshake import ConnectionAdmission

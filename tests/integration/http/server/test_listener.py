@@ -12,7 +12,7 @@ import weakref
 import pytest
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
-from objstore.http.server.listener import ServerLimits
+from objstore.http.server.limits import ServerLimits
 from objstore.http.wsgi.environ import on_finish
 from objstore.runtime import green
 from tests.support.http import running_server, wait_until

@@ -14,9 +14,10 @@ from cryptography.x509.oid import NameOID
 
 from objstore.http.protocol.head import HeadError
 from objstore.http.protocol.proxy_line import client_address
-from objstore.http.server.gateways import TLS_VERSION, TrustedGateways
-from objstore.http.server.listener import ServerLimits
+from objstore.http.server.gateways import TrustedGateways
+from objstore.http.server.limits import ServerLimits
 from objstore.http.transport.tls import server_context
+from objstore.http.wsgi.environ import TLS_VERSION
 from objstore.runtime import green
 from tests.integration.http.server.test_listener import FileBody
 from tests.support.http import RawClient, running_server, wait_until

@@ -4,8 +4,8 @@ from functools import partial
 
 import pytest
 
-from objstore.client.location import segments_container
 from objstore.core.encryption import BUCKET_SYSMETA, SSE_KMS, BucketEncryption, ObjectEncryption
+from objstore.core.segment_names import segments_container
 from tests.support.encryption import RECORDED_SECRET, encrypting
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload

@@ -6,7 +6,7 @@ import socket
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.http.client.api import ConnectFailed, ConnectTimedOut, PeerBroken, PeerTimedOut
+from objstore.http.client.errors import ConnectFailed, ConnectTimedOut, PeerBroken, PeerTimedOut
 from objstore.object.updates.delivery import RETRY_UPDATE_S, ContainerReplica, HttpPeers, RowDelivery
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime.green import Future, sleep, spawn

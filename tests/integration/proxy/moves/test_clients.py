@@ -10,7 +10,7 @@ from objstore.http.wsgi.moves import ConversionResult
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.proxy.consistency import row_quorum
 from objstore.proxy.mover import conversion, stored_name
-from objstore.proxy.mover.conversion import ConversionFailed
+from objstore.proxy.mover.stored_name import ConversionFailed
 from objstore.proxy.write.batched_write import BatchedWrite
 from objstore.runtime.clock import SystemClock
 from objstore.wire.object_change import expiration

@@ -13,7 +13,7 @@ import pytest
 from objstore.config.inifile import read_ini
 from objstore.core.traffic import TrafficMode
 from objstore.http.client import write_channels
-from objstore.http.client.api import ConnectionPool
+from objstore.http.client.pool import ConnectionPool
 from objstore.http.server.handshake import ConnectionAdmission
 from objstore.http.transport.stream import PlainStream
 from objstore.http.wsgi import write_channel

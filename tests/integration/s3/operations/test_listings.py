@@ -5,9 +5,9 @@ from xml.etree import ElementTree
 
 import pytest
 
+from objstore.http.s3_documents import NAMESPACE
 from objstore.http.wsgi.response import Response
 from objstore.s3.operations.listings import ObjectPage
-from objstore.s3.protocol.documents import NAMESPACE
 from objstore.s3.protocol.rows import plain_objects
 from tests.support.storage_nodes import StorageNodes
 from tests.unit.s3.world import World

@@ -4,8 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from objstore.admin.reports.node_report import STEPS, report
+from objstore.admin.reports.node_report import report
 from objstore.cluster.health import availability, rules
+from objstore.cluster.health.diagnosis import STEPS
 from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, DriveSnapshot, HealthProblem, ProcessSnapshot
 from objstore.cluster.status import clock, damage, policies
 from objstore.cluster.status.report import Status

@@ -5,6 +5,7 @@ import os
 
 import pytest
 
+from objstore.client.errors import ChannelError
 from objstore.client.exchange import BoundedResponse
 from objstore.cluster.agent import distribution
 from objstore.cluster.agent.distribution import Distribution
@@ -14,7 +15,6 @@ from objstore.cluster.state.members import read
 from objstore.cluster.state.membership import Membership, NotCoordinator
 from objstore.cluster.state.node_state import NodeState
 from objstore.cluster.state.ring_install import InstalledRings, RingState
-from objstore.cluster.trust.channel import ChannelError
 from objstore.ring.builder.file import save_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import save

@@ -6,6 +6,7 @@ import os
 
 import pytest
 
+from objstore.client.errors import ChannelError
 from objstore.client.exchange import BoundedResponse
 from objstore.cluster.agent.rpc import AgentRpc
 from objstore.cluster.agent.succession import CoordinatorUnresponsive, Succession
@@ -14,7 +15,6 @@ from objstore.cluster.state.members import MembersError
 from objstore.cluster.state.membership import Membership, MembersRefused, NotCoordinator
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.strict_json import BadFields
-from objstore.cluster.trust.channel import ChannelError
 from objstore.core.errors import DomainError
 from objstore.ring.builder.file import BuilderFileError
 from objstore.runtime.disk.fs import Fs

@@ -25,8 +25,9 @@ from objstore.cluster.health.rules import (
     is_at_risk,
     overall_health,
 )
+from objstore.core.part_power import HASH_BITS
 from objstore.daemon.failure_history import LastingFailures
-from objstore.ring.model import HASH_BITS, Ring, RingHeader
+from objstore.ring.model import Ring, RingHeader
 from tests.support.rings import make_device, make_ring
 
 NOW_S = 1_800_000_000.0

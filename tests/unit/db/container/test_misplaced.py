@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from contextlib import closing
 
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
 from objstore.db.connection import connect
 from objstore.db.container import broker, misplaced
-from objstore.db.merge import ObjectRow
 from objstore.db.rows import merge_object_rows
 from objstore.runtime.disk.sql import Connection
 

@@ -5,7 +5,8 @@ import os
 
 import pytest
 
-from objstore.db.merge import ContainerRow, ObjectRow, encoded_times
+from objstore.core.object_row import ObjectRow
+from objstore.db.merge import ContainerRow, encoded_times
 from objstore.db.pending import records
 from objstore.runtime.disk.fs import Fs
 

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.http.body import BodyInterrupted
-from objstore.http.client.api import PeerBroken
+from objstore.http.client.errors import PeerBroken
 from objstore.proxy.filter_services.streamed_bodies import MultiBodyResponse
 
 

@@ -4,9 +4,10 @@ from array import array
 
 import pytest
 
+from objstore.core.part_power import HASH_BITS
 from objstore.core.policy import ErasureScheme, Policy
 from objstore.proxy.mover.space import PolicyDrives, estimate_space
-from objstore.ring.model import HASH_BITS, Ring, RingHeader
+from objstore.ring.model import Ring, RingHeader
 from objstore.wire.probe import DriveSpace
 from tests.support.rings import make_device
 

@@ -3,7 +3,7 @@ from dataclasses import replace
 
 import pytest
 
-from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
+from objstore.http.client.errors import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.ring.model import ReplicaLocation
 from tests.support.clock import SimClock

@@ -1,6 +1,6 @@
 import pytest
 
-from objstore.http.client.api import PeerBroken
+from objstore.http.client.errors import PeerBroken
 from objstore.peers.exchange import BackendCaller, BackendRequest
 from objstore.proxy.read.object_body import BodyLost, Extent, ObjectBody
 from tests.support.peers import Says

@@ -9,11 +9,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from objstore.core.part_power import HASH_BITS
 from objstore.ring.formats.ring_file import save
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.drive_label import DriveLabel, read_labels, write_label
 from objstore.ring.identity.places import RELOAD_S, LivePlaces
-from objstore.ring.model import HASH_BITS, Ring, RingHeader
+from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.disk.fs import Fs
 from tests.support.rings import make_device
 

@@ -5,10 +5,10 @@ import io
 
 import pytest
 
+from objstore.core.body_checksum import Checksum
 from objstore.core.errors import BadRequest
 from objstore.core.s3_signing import signing_key
 from objstore.s3.auth.payload import AwsChunkedReader, ChunkSigner, Payload
-from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error
 from tests.s3.signing import Signer, sha256, signed_chunks, unsigned_chunks
 

@@ -2,15 +2,9 @@
 
 import pytest
 
-from objstore.s3.protocol.checksums import (
-    SIZES,
-    Checksum,
-    hasher,
-    header_checksum,
-    md5_of_header,
-    text,
-    trailer_algorithm,
-)
+from objstore.core.body_checksum import SIZES, Checksum
+from objstore.runtime.checksum import hasher
+from objstore.s3.protocol.checksums import header_checksum, md5_of_header, text, trailer_algorithm
 from objstore.s3.protocol.errors import S3Error
 
 # Of "123456789": CRCs as catalogues have them, XXHash by AWS's C runtime, the others by `openssl dgst`.

@@ -4,7 +4,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from objstore.s3.protocol.documents import document, parsed, text_in
+from objstore.http.s3_documents import document, text_in
+from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
 from tests.support import bounds
 

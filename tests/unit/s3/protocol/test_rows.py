@@ -5,7 +5,7 @@ from urllib.parse import quote
 
 import pytest
 
-from objstore.s3.protocol.documents import escaped
+from objstore.http.s3_documents import escaped
 from objstore.s3.protocol.rows import ObjectColumns, escaped_names, objects_of, plain_objects
 
 MD5 = "5d41402abc4b2a76b9719d911017c592"
