@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from mimetypes import guess_file_type
 from typing import Protocol
 
 from objstore.core.encryption import TAKES_DEFAULT
@@ -54,7 +55,6 @@ from objstore.object_access.repeatable_body import RepeatableBody
 from objstore.object_access.request import ObjectRequest, version_of
 from objstore.object_access.subrequests import internal_environ, path_of, redirected
 from objstore.object_access.terms import as_read
-from objstore.runtime.media_types import guess_media_type
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_read import WRITTEN
 
@@ -131,7 +131,7 @@ class ClientUpload:
         put["wsgi.input"] = self._body.open()
         if is_true(put.pop("HTTP_X_DETECT_CONTENT_TYPE", None)) or not put.get("CONTENT_TYPE"):
             # The proxy would guess from the version's name, which has no file extension.
-            put["CONTENT_TYPE"] = guess_media_type(self._key.obj or "") or ""
+            put["CONTENT_TYPE"] = guess_file_type(self._key.obj or "")[0] or ""
         return put
 
     def as_stored(self, at: Timestamp, response: SubResponse) -> StoredVersion | None:

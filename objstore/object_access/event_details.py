@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
+from mimetypes import guess_file_type
 
 from objstore.authz.evaluation import names_of
 from objstore.authz.policy.document import ROLE_MARK
@@ -22,7 +23,6 @@ from objstore.http.wsgi.events import EventService
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.request import ObjectRequest, is_enabled
 from objstore.runtime.clock import Clock
-from objstore.runtime.media_types import guess_media_type
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
 
@@ -129,7 +129,7 @@ def event_of(request: ObjectRequest, name: str, rule: str, now: Timestamp) -> Ob
     length = environ.get(environ_key(_SLO_SIZE)) or environ.get("CONTENT_LENGTH") or ""
     etag = environ.get(_MULTIPART_ETAG) or environ.get(environ_key(_SLO_ETAG))
     headers = {header_name(key): value for key, value in environ.items() if key.startswith("HTTP_")}
-    headers["content-type"] = environ.get("CONTENT_TYPE") or guess_media_type(path.obj) or "application/octet-stream"
+    headers["content-type"] = environ.get("CONTENT_TYPE") or guess_file_type(path.obj)[0] or "application/octet-stream"
     return with_metadata(event, headers)._replace(size=int(length[:18]) if length.isdigit() else None, etag=etag)
 
 

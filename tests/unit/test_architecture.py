@@ -54,7 +54,6 @@ FENCED = {
     "redis": "container/passes/notify/senders/redis.py",
     "jwt": "s3/iam/openid.py",
     "dns": "runtime/net/dns_query.py",
-    "mimetypes": "runtime/media_types.py",
     "argcomplete": "cli/completion.py",
     "prometheus_client": "runtime/telemetry/exposition.py",
 }

@@ -15,6 +15,7 @@ import os
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass
+from mimetypes import guess_file_type
 
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
@@ -44,7 +45,6 @@ from objstore.client.transfer.segments import (
 )
 from objstore.client.transfer.workers import JobResult, JobStatus, Workers
 from objstore.http.status import HTTPStatus
-from objstore.runtime.media_types import guess_media_type
 
 OBJECT_BYTES_MAX = (5 << 30) + 2
 _ANY_TYPE = "application/octet-stream"
@@ -260,7 +260,7 @@ class _Upload:
     # Shared steps
 
     def _headers(self) -> dict[str, str]:
-        kind = guess_media_type(self._to.name) or _ANY_TYPE
+        kind = guess_file_type(self._to.name)[0] or _ANY_TYPE
         mtime = object_info.mtime_text(self._initial_stat.st_mtime_ns)
         return {"content-type": kind, object_info.MTIME.lower(): mtime}
 

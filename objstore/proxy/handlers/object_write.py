@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from mimetypes import guess_file_type
 
 from objstore.authz.check import denial
 from objstore.authz.removal import is_unavailable
@@ -56,7 +57,6 @@ from objstore.proxy.write.timestamps import Overwritten, is_done_by_quorum, time
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime.concurrency import cohorts
 from objstore.runtime.confirmed_time import deadline_refusal
-from objstore.runtime.media_types import guess_media_type
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import ON_QUORUM
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
@@ -389,7 +389,7 @@ class ObjectWrites:
         given = environ.get("CONTENT_TYPE", "")
         own = environ.get(CONTENT_TYPE_PARAMETERS, "")
         if not given or is_true(request.header("x-detect-content-type")):
-            environ["CONTENT_TYPE"] = (guess_media_type(key_of(_names(path)[2])) or _DEFAULT_TYPE) + own
+            environ["CONTENT_TYPE"] = (guess_file_type(key_of(_names(path)[2]))[0] or _DEFAULT_TYPE) + own
             return None
         try:
             text_of(given)

@@ -10,6 +10,7 @@ import posixpath
 import time
 from collections.abc import Iterator, Mapping
 from itertools import chain
+from mimetypes import guess_file_type
 from typing import Any
 
 from objstore.core.http.headers import environ_key
@@ -22,7 +23,6 @@ from objstore.http.wsgi.request_notes import ITEMS_MAX, notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput
 from objstore.runtime.concurrency.bounded_map import bounded_map
-from objstore.runtime.media_types import guess_media_type
 from objstore.s3.call import S3Call
 from objstore.s3.forms.headers import headers_of
 from objstore.s3.minio_behaviour import stored_target
@@ -202,7 +202,7 @@ def _headers_of(name: str, member: ArchiveMember) -> dict[str, str]:
     """Returns the headers that MinIO's SDKs put into the pax records of a file, as environ keys. Raises S3Error."""
     if _PAX_VERSION in member.records:
         raise not_implemented("choosing the id of a version")
-    fields = {"content-type": guess_media_type(name) or "application/octet-stream"}
+    fields = {"content-type": guess_file_type(name)[0] or "application/octet-stream"}
     for record, value in member.records.items():
         if record.startswith(_PAX_HEADER):
             header = record.removeprefix(_PAX_HEADER).lower()
