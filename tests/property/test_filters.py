@@ -9,7 +9,8 @@ from hypothesis import strategies as st
 
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.signatures import Signature
-from objstore.http.archives.tar import FORMATS, ArchiveError, members
+from objstore.http.archives.decompress import FORMATS
+from objstore.http.archives.tar import ArchiveError, members
 from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.form_data import FormError
 from objstore.middleware.bulk.filter import Bulk, BulkSettings

@@ -17,15 +17,13 @@ import io
 import re
 import tarfile
 import zlib
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import IO, Any, Self
 
-from objstore.http.archives.decompress import DecompressingReader, Decompressor, Gunzip, Readable, bunzip
+from objstore.http.archives.decompress import FORMATS, Readable
 from objstore.runtime.concurrency.time_slice import TimeSlice
 
-FORMATS: Mapping[str, Callable[[], Decompressor] | None] = {"tar": None, "tar.gz": Gunzip, "tar.bz2": bunzip}
-"""The decompressor factory of each format."""
 _DESCRIPTION_BYTES = 1 << 20
 """The limit on the total size of the headers and records that precede the content of one file."""
 _RECORDS_MAX = 1024
@@ -212,12 +210,10 @@ def members(source: Readable, format_: str, *, with_directories: bool = False) -
 
     Raises ArchiveError. Exceptions from `source` that do not indicate a broken archive propagate unchanged.
     """
-    part = FORMATS[format_]
-    unpacked = source if part is None else DecompressingReader(source, part)
     try:
         with _Archive.open(
             mode="r|",
-            fileobj=unpacked,  # type: ignore[call-overload]  # It is only read.
+            fileobj=FORMATS[format_](source),  # type: ignore[call-overload]  # It is only read.
             encoding="utf-8",
             errors="surrogateescape",
         ) as archive:

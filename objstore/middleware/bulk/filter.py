@@ -17,7 +17,7 @@ from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import Settings, decimal, number, reads, setting
 from objstore.core.names import ClientPath, wsgi_of
-from objstore.http.archives.tar import FORMATS
+from objstore.http.archives.decompress import FORMATS
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys

@@ -15,8 +15,8 @@ from typing import Any
 
 from objstore.core.http.headers import environ_key
 from objstore.core.names import wsgi_of
-from objstore.http.archives.decompress import DecompressingReader
-from objstore.http.archives.tar import FORMATS, ArchiveError, ArchiveMember, members
+from objstore.http.archives.decompress import FORMATS, Readable
+from objstore.http.archives.tar import ArchiveError, ArchiveMember, members
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import IS_FORM_UPLOAD
 from objstore.http.wsgi.request_notes import ITEMS_MAX, notes_of
@@ -90,7 +90,7 @@ class _Unpacked:
 
     def __init__(self, pieces: Iterator[bytes]) -> None:
         self._pieces = pieces
-        self._reader: IteratorInput | DecompressingReader | None = None
+        self._reader: Readable | None = None
         self._packed_bytes = self._read_bytes = self._file_bytes = 0
 
     def read(self, size: int = -1, /) -> bytes:
@@ -106,14 +106,13 @@ class _Unpacked:
         self._file_bytes += size
         self._check(self._file_bytes)
 
-    def _open(self) -> IteratorInput | DecompressingReader:
+    def _open(self) -> Readable:
         first = next(self._pieces, b"")
         for magic, name in _UNSUPPORTED.items():
             if first.startswith(magic):
                 raise not_implemented(f"archives in the format {name}; use tar, alone or with gzip or bzip2")
         packed = IteratorInput(map(self._counted, chain([first], self._pieces)))
-        begin = FORMATS[next((name for magic, name in _COMPRESSIONS.items() if first.startswith(magic)), "tar")]
-        return packed if begin is None else DecompressingReader(packed, begin)
+        return FORMATS[next((name for magic, name in _COMPRESSIONS.items() if first.startswith(magic)), "tar")](packed)
 
     def _counted(self, piece: bytes) -> bytes:
         self._packed_bytes += len(piece)
