@@ -17,8 +17,6 @@ ADMITTED = "x-object-sysmeta-objstore-admitted"
 SHARDED_STATES = ("sharding", "sharded")
 _BOOKKEEPING = frozenset({"objstore-creator", "objstore-posted"})
 """The system metadata that a bucket has without using any feature."""
-_EMPTY: Mapping[str, str] = {}
-_UNUSED: Mapping[str, int] = {}
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,10 +34,10 @@ class AccountInfo:
     container_count: int = 0
     object_count: int = 0
     bytes_used: int = 0
-    meta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
-    sysmeta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
+    meta: Mapping[str, str] = frozendict()
+    sysmeta: Mapping[str, str] = frozendict()
     really_exists: bool = True
-    policy_usage: Mapping[str, int] = field(default_factory=lambda: _UNUSED)
+    policy_usage: Mapping[str, int] = frozendict()
     is_damaged: bool = False
     lacks_rows: bool = False
 
@@ -76,8 +74,8 @@ class ContainerInfo:
     versions: str | None = None
     sharding_state: str = "unsharded"
     was_deleted: bool = False
-    meta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
-    sysmeta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
+    meta: Mapping[str, str] = frozendict()
+    sysmeta: Mapping[str, str] = frozendict()
     move: BucketMove | None = None
     shard_generation: str = ""
     entry_count: int = 0
@@ -207,4 +205,4 @@ class ObjectInfo:
     """
 
     status: int
-    headers: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
+    headers: Mapping[str, str] = frozendict()

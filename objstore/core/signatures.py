@@ -16,6 +16,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
 DIGEST_BYTES = {"sha1": 20, "sha256": 32, "sha512": 64}
+_STANDARD = str.maketrans("-_", "+/")
 DEPRECATED = frozenset({"sha1"})
 _BY_LENGTH = {2 * size: name for name, size in DIGEST_BYTES.items()}
 _TEXT_MAX = 256
@@ -36,7 +37,7 @@ class Signature:
         algorithm, colon, encoded = text.partition(":")
         try:
             if colon:
-                digest = base64.b64decode(_padded(encoded), altchars=b"-_", validate=True)
+                digest = base64.b64decode(encoded.rstrip("=").translate(_STANDARD), validate=True, padded=False)
             else:
                 algorithm, digest = _BY_LENGTH.get(len(text), ""), binascii.unhexlify(text)
         except binascii.Error, ValueError:
@@ -72,8 +73,3 @@ def allowed_digests(wanted: Collection[str]) -> dict[str, list[str]]:
         "allowed_digests": sorted(wanted),
         "deprecated_digests": sorted(DEPRECATED & set(wanted)),
     }
-
-
-def _padded(encoded: str) -> bytes:
-    text = encoded.rstrip("=").replace("+", "-").replace("/", "_")
-    return (text + "=" * (-len(text) % 4)).encode()

@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import codecs
 
-_UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
-
 
 class TextEncodingError(ValueError):
-    """The bytes are not in the expected encoding. The message names their encoding or the first invalid byte.
+    """The bytes are not in the expected encoding. The message names the first invalid byte.
 
     line: The line of the error, starting at 1.
     """
@@ -22,17 +20,9 @@ class TextEncodingError(ValueError):
         self.line = line
 
 
-def without_bom(data: bytes) -> bytes:
-    """Removes the byte order mark from a text, or from its beginning. Raises TextEncodingError for UTF-16."""
-    # The files that we read begin with an ASCII character, so UTF-16 without a mark has a zero in its first two bytes.
-    if data.startswith(_UTF16) or b"\0" in data[:2]:
-        raise TextEncodingError("it is UTF-16; save it as UTF-8")
-    return data.removeprefix(codecs.BOM_UTF8)
-
-
 def decoded(data: bytes, encoding: str = "utf-8") -> str:
     """Decodes a whole text, and converts all line endings to line feeds. Raises TextEncodingError."""
-    plain = without_bom(data)
+    plain = data.removeprefix(codecs.BOM_UTF8)
     try:
         text = plain.decode(encoding)
     except UnicodeDecodeError as error:

@@ -182,7 +182,9 @@ class BoundStore:
     def check_not_converted(self, key: ClientPath, began: ContainerInfo) -> None:
         check_not_converted(self.environ, key, began)
 
-    def to_container(self, method: str, container: ClientPath, headers: Mapping[str, str] = {}) -> SubResponse:
+    def to_container(
+        self, method: str, container: ClientPath, headers: Mapping[str, str] = frozendict()
+    ) -> SubResponse:
         """Sends a request without a body to a container. The response has none either."""
         path = path_of(container._replace(obj=None))
         response = self.unbound.forward(internal_environ(self.environ, method, path, **headers))

@@ -40,7 +40,7 @@ class WriteTerms(NamedTuple):
     """
 
     condition: Check | None = None
-    headers: Mapping[str, str] = {}
+    headers: Mapping[str, str] = frozendict()
     stamp: Timestamp | None = None
     entry: EntryTerms | None = None
     opens_expired: bool = False

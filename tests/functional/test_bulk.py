@@ -151,7 +151,7 @@ def test_a_list_that_a_windows_editor_saved(owner, container):
 def test_a_list_that_cannot_be_read_deletes_nothing(owner, container):
     owner.upload(container, "a")
     answer = owner.post(query="bulk-delete", headers=JSON, body=f"{container}/a\n".encode("utf-16"))
-    assert answer.json["Response Status"] == "400 Bad Request" and "UTF-16" in answer.json["Response Body"]
+    assert answer.json["Response Status"] == "400 Bad Request" and "UTF-8" in answer.json["Response Body"]
     assert owner.names(container) == ["a"]
 
 

@@ -60,7 +60,7 @@ def get(service: AccountService, request: Request) -> Response:
     return Response(HTTPStatus.OK if body else HTTPStatus.NO_CONTENT, headers, body)
 
 
-def missing(info: AccountStat | None, more: Mapping[str, str] = {}) -> Response:
+def missing(info: AccountStat | None, more: Mapping[str, str] = frozendict()) -> Response:
     """Returns the 404 for a deleted account, or for one without a database if `info` is None."""
     headers = account_info.DELETED if info is not None and info.is_marked_deleted else {}
     return plain(HTTPStatus.NOT_FOUND, headers={**headers, **more})

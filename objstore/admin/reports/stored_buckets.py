@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from functools import partial
 from pathlib import Path
-from types import MappingProxyType
 from typing import Any, NamedTuple
 from urllib.parse import unquote
 
@@ -60,7 +59,7 @@ class StoredBuckets(NamedTuple):
     sizes: UsageRows
     creators: dict[str, str]
     notes: list[str]
-    classes: Mapping[str, Mapping[str, int]] = MappingProxyType({})
+    classes: Mapping[str, Mapping[str, int]] = frozendict()
     """The bytes of each bucket that has any in the policies of storage classes, by class."""
 
 

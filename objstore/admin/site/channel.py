@@ -27,14 +27,14 @@ class SiteToken(NamedTuple):
 
     def text(self) -> str:
         """The compression adds a checksum."""
-        return TOKEN_PREFIX + base64.urlsafe_b64encode(zlib.compress(json.dumps(self).encode())).decode().rstrip("=")
+        return TOKEN_PREFIX + base64.urlsafe_b64encode(zlib.compress(json.dumps(self).encode()), padded=False).decode()
 
     @classmethod
     def parse(cls, text: str) -> SiteToken:
         with suppress(ValueError, TypeError, zlib.error):
             if (text := text.strip()).startswith(TOKEN_PREFIX) and len(text) < 2048:
                 coded = text.removeprefix(TOKEN_PREFIX)
-                return cls(*map(str, json.loads(zlib.decompress(base64.urlsafe_b64decode(coded + "==")))))
+                return cls(*map(str, json.loads(zlib.decompress(base64.urlsafe_b64decode(coded)))))
         raise SiteError("the token is incomplete or damaged; copy all that objstore site token has printed")
 
 

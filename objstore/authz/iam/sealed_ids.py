@@ -35,7 +35,7 @@ class SealedIds:
             return None
         prefix, encoded = text[: len(KEY_PREFIX)], text[len(KEY_PREFIX) :]
         try:
-            data = base64.b32decode(encoded + "=" * (-len(encoded) % 8))
+            data = base64.b32decode(encoded, padded=False)
         except ValueError:
             return None
         owner = data[_RANDOM_BYTES + _MAC_BYTES :]
@@ -46,4 +46,4 @@ class SealedIds:
 
 def _sealed(key: bytes, prefix: str, random: bytes, owner: bytes) -> str:
     mac = hmac.digest(key, prefix.encode() + random + owner, "sha256")[:_MAC_BYTES]
-    return prefix + base64.b32encode(random + mac + owner).decode().rstrip("=")
+    return prefix + base64.b32encode(random + mac + owner, padded=False).decode()

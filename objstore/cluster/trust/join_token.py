@@ -45,7 +45,7 @@ class Token:
     def text(self) -> str:
         data = _HEAD.pack(_VERSION, *map(bytes.fromhex, (self.id, self.secret, self.fingerprint)))
         data += self.address.encode()
-        return PREFIX + base64.urlsafe_b64encode(data + _CRC.pack(zlib.crc32(data))).decode().rstrip("=")
+        return PREFIX + base64.urlsafe_b64encode(data + _CRC.pack(zlib.crc32(data)), padded=False).decode()
 
 
 def new(fingerprint: str, address: str) -> Token:
@@ -63,7 +63,7 @@ def parse(text: str) -> Token:
     try:
         if len(coded) > _TEXT_MAX:
             raise ValueError
-        data = base64.b64decode(coded + "=" * (-len(coded) % 4), altchars=b"-_", validate=True)
+        data = base64.b64decode(coded, altchars=b"-_", validate=True, padded=False)
         if len(data) < _HEAD.size + _CRC.size or zlib.crc32(data[: -_CRC.size]) != _CRC.unpack(data[-_CRC.size :])[0]:
             raise ValueError
         version, token_id, secret, fingerprint = _HEAD.unpack(data[: _HEAD.size])

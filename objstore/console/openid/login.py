@@ -177,7 +177,7 @@ def _redirect_uri(fields: Fields) -> str:
 
 
 def _digest(text: str) -> str:
-    return base64.urlsafe_b64encode(hashlib.sha256(text.encode()).digest()).decode().rstrip("=")
+    return base64.urlsafe_b64encode(hashlib.sha256(text.encode()).digest(), padded=False).decode()
 
 
 def _nonce(verifier: str) -> str:

@@ -133,7 +133,7 @@ def get(service: ContainerService, request: Request) -> Response:
     return Response(HTTPStatus.OK if body else HTTPStatus.NO_CONTENT, headers, body)
 
 
-def missing(info: ContainerStat | None, more: Mapping[str, str] = {}) -> Response:
+def missing(info: ContainerStat | None, more: Mapping[str, str] = frozendict()) -> Response:
     """Returns the 404 for a deleted container, with its timestamps, or for one without a database if `info` is None."""
     headers = NO_DATABASE.headers() if info is None else backend_headers(info)
     return plain(HTTPStatus.NOT_FOUND, "No such container", {**headers, **more})

@@ -50,7 +50,7 @@ class PartSource(NamedTuple):
     etag: str
     open: OpenSpan
     each: ConcurrentMap
-    md5s: Mapping[range, str] = {}
+    md5s: Mapping[range, str] = frozendict()
 
 
 class _SentPart(NamedTuple):

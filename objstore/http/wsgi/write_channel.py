@@ -23,7 +23,7 @@ QUEUED_MAX = 1024
 GATHER_S = 0.003
 """The longest time for which a result waits for those of the other lanes in its frame."""
 _IDLE_S, _IDLE_LANES_MAX = 1.0, 256
-_NO_HEADERS: Mapping[str, str] = {}
+_NO_HEADERS: Mapping[str, str] = frozendict()
 
 
 class ReceivedRecord:

@@ -13,13 +13,14 @@ Source: Swift API guide, "Bulk delete".
 
 from __future__ import annotations
 
+from codecs import BOM_UTF8
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from urllib.parse import quote, unquote_to_bytes
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
-from objstore.core.text_files import TextEncodingError, without_bom
+from objstore.core.text_files import TextEncodingError
 from objstore.http.body import RequestBody
 from objstore.http.status import HTTPStatus, is_success, status_line
 from objstore.http.wsgi.environ import Environ, WSGIApp
@@ -142,13 +143,15 @@ def _lines(body: RequestBody) -> Iterator[bytes]:
     """
     is_first, blank_count = True, 0
     while line := body.readline(_LINE_BYTES):
-        name = (without_bom(line) if is_first else line).strip()
+        name = (line.removeprefix(BOM_UTF8) if is_first else line).strip()
         is_first = False
         if b"\r" in name:
             # This could be two names or one name with a carriage return. A wrong guess could delete the wrong object.
             raise TextEncodingError(
                 "a line contains a carriage return; end lines with a newline, and write %0D in a name"
             )
+        if b"\0" in name:
+            raise TextEncodingError("a line contains a NUL byte; save the list as UTF-8")
         if len(line) >= _LINE_BYTES or len(name) > _NAME_BYTES:
             raise _TooMany("Invalid File Name")
         if name:

@@ -62,8 +62,8 @@ class _Replaced(NamedTuple):
     """
 
     delete_at_s: int | None = None
-    later: Mapping[str, str] = {}
-    report: Mapping[str, str] = {}
+    later: Mapping[str, str] = frozendict()
+    report: Mapping[str, str] = frozendict()
 
 
 class PutHandler:

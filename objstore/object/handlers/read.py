@@ -201,7 +201,7 @@ def _boundary(stored: StoredObject, content_type: str) -> str:
     return hashlib.sha256(identity.encode(errors="replace")).hexdigest()[:32]
 
 
-def not_found(stored: StoredObject | Absent, more: Mapping[str, str] = {}) -> Response:
+def not_found(stored: StoredObject | Absent, more: Mapping[str, str] = frozendict()) -> Response:
     """Returns the 404 for an object that is absent or has expired."""
     headers = {**not_found_headers(stored.timestamp), **more}
     return plain(HTTPStatus.NOT_FOUND, headers=headers | stored.versions.headers() if stored.versions else headers)

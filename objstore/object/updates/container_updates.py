@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import lru_cache
-from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
 from objstore.core.errors import BadRequest
@@ -59,7 +58,7 @@ class RowUpdate(NamedTuple):
 
 
 NO_DESTINATIONS = UpdateDestinations(())
-NO_FOOTERS: Mapping[str, str] = MappingProxyType({})
+NO_FOOTERS: Mapping[str, str] = frozendict()
 MoreHeaders = Mapping[str, str]
 """The headers that a response carries in addition to the result of the write."""
 NO_MORE_HEADERS: MoreHeaders = NO_FOOTERS

@@ -108,7 +108,7 @@ class _Waiting:
     ticket: WaitTicket = field(default_factory=WaitTicket)
 
 
-_LEAD = object()
+_LEAD = sentinel("_LEAD")
 """The result that instructs a waiter to send the next request itself."""
 
 

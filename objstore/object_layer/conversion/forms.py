@@ -46,7 +46,7 @@ class NewForm(NamedTuple):
     source: ClientPath
     target: ClientPath
     at: Timestamp | None
-    headers: Mapping[str, str] = {}
+    headers: Mapping[str, str] = frozendict()
     is_marked_null: bool = False
     restores: Timestamp | None = None
 

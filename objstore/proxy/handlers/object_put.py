@@ -61,7 +61,7 @@ from objstore.wire.shared_upload import SHARED_MEMORY
 
 SMALL_PUT_BYTES = 65536
 _IN_STAGE = frozenset({"Host", "User-Agent", "X-Trans-Id"})
-_NO_FOOTERS: Mapping[str, str] = {}
+_NO_FOOTERS: Mapping[str, str] = frozendict()
 _ROW_ETAG, _ROW_ETAG_KEY = title(ROW_ETAG), environ_key(ROW_ETAG)
 
 

@@ -70,7 +70,7 @@ class LocalFragments:
         return dict(zip(hashes, map(holding_of, self.partition(partition).live_sets(hashes)), strict=True))
 
     def records(
-        self, partition: int, hashes: Sequence[str], elsewhere: Mapping[str, int] = {}
+        self, partition: int, hashes: Sequence[str], elsewhere: Mapping[str, int] = frozendict()
     ) -> dict[str, list[ReplicatedRecord]]:
         """Returns verified records of the tombstones and small, committed fragments among these objects, by hash.
 

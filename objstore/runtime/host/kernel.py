@@ -12,7 +12,6 @@ import os
 from objstore.runtime.host.writes import write_all
 
 _RWF_NOWAIT = 8
-_HAS_READ_FLAGS = hasattr(os, "RWF_NOWAIT")
 _MFD_CLOEXEC = 1
 _MAP_FIXED, _MADV_COLLAPSE, _HUGE_PAGE_BYTES = 16, 25, 2 << 20
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = ctypes.c_long(424), ctypes.c_long(434)
@@ -29,8 +28,6 @@ class _Iovec(ctypes.Structure):
 
 def read_cached(fd: int, buffer: memoryview, offset: int) -> int:
     """Reads like os.preadv, but only from the page cache. Raises BlockingIOError instead of waiting for the disk."""
-    if _HAS_READ_FLAGS:
-        return os.preadv(fd, [buffer], offset, _RWF_NOWAIT)
     target = (ctypes.c_char * len(buffer)).from_buffer(buffer)
     vector = _Iovec(ctypes.addressof(target), len(buffer))
     return _checked(_libc.preadv2(fd, ctypes.byref(vector), 1, ctypes.c_int64(offset), _RWF_NOWAIT))

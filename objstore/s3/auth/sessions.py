@@ -62,7 +62,7 @@ def issue(
     of_role = {"values": values, "parent": parent, "trust": trust_digest} if values else {}
     content = json.dumps({"from": began_s, "until": until_s, "name": name, "policy": policy, **of_role})
     sealed = _fernet(sealing_key).encrypt(zlib.compress(content.encode(), 9)).decode().rstrip("=")
-    base_id = base64.urlsafe_b64encode(key.id.encode("utf-8", "surrogateescape")).decode().rstrip("=")
+    base_id = base64.urlsafe_b64encode(key.id.encode("utf-8", "surrogateescape"), padded=False).decode()
     return _read(f"{base_id}.{sealed}", sealing_key)
 
 
@@ -130,4 +130,4 @@ def _padded(text: str) -> bytes:
 
 def _decoded(text: str) -> bytes:
     """Decodes unpadded base64url. Raises ValueError."""
-    return base64.b64decode(_padded(text), b"-_", validate=True)
+    return base64.b64decode(text, b"-_", validate=True, padded=False)

@@ -32,7 +32,7 @@ class MinioExtension(NamedTuple):
     """
 
     feature: str
-    operations: Mapping[_Route, _Operation] = {}
+    operations: Mapping[_Route, _Operation] = frozendict()
     is_harmless: bool = False
     level: str = "bucket"
 

@@ -23,7 +23,7 @@ def test_a_variable_is_used_as_it_is_and_an_empty_one_is_unset():
         ("a", b"b", "KEY and KEY_FILE are both set"),
         ("", None, "cannot be read"),
         ("", b" \n", "is empty"),
-        ("", "key".encode("utf-16"), "UTF-16"),
+        ("", "key".encode("utf-16"), "save it as UTF-8"),
         ("", b"k" * 70_000, "larger than 64 KiB"),
     ],
     ids=["both", "missing", "empty", "utf-16", "large"],

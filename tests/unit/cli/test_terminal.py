@@ -15,7 +15,7 @@ ENCODED = {
     "Windows": LINES.replace("\n", "\r\n").encode("utf-8-sig"),
 }
 OTHERS = {
-    "UTF-16": (LINES.encode("utf-16"), "standard input, line 1: it is UTF-16; save it as UTF-8"),
+    "UTF-16": (LINES.encode("utf-16"), "standard input, line 1: byte 0xff is not UTF-8; save it as UTF-8"),
     "a code page": (LINES.encode("cp1252"), "standard input, line 2: byte 0xeb is not UTF-8; save it as UTF-8"),
 }
 

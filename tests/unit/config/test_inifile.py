@@ -75,7 +75,7 @@ def test_a_file_reads_the_same_whatever_editor_saved_it(tmp_path, newline, encod
 
 
 ENCODINGS = {
-    "UTF-16": ("utf-16", "a.conf:1: expected plain text (it is UTF-16; save it as UTF-8)"),
+    "UTF-16": ("utf-16", "a.conf:1: expected plain text (byte 0xff is not UTF-8; save it as UTF-8)"),
     "a code page": ("cp1252", "a.conf:2: expected plain text (byte 0xeb is not UTF-8; save it as UTF-8)"),
 }
 

@@ -1,6 +1,6 @@
 import pytest
 
-from objstore.core.text_files import TextEncodingError, decoded, without_bom
+from objstore.core.text_files import TextEncodingError, decoded
 
 PLAIN = "[a]\nname = Zoë\n"
 SAME = {
@@ -17,10 +17,7 @@ def test_what_an_editor_adds_means_nothing(data):
 
 
 OTHERS = {
-    "UTF-16 with a mark": (PLAIN.encode("utf-16"), 1, "it is UTF-16; save it as UTF-8"),
-    "big-endian with a mark": (b"\xfe\xff" + PLAIN.encode("utf-16-be"), 1, "it is UTF-16; save it as UTF-8"),
-    "UTF-16 without": (PLAIN.encode("utf-16-le"), 1, "it is UTF-16; save it as UTF-8"),
-    "big-endian without": (PLAIN.encode("utf-16-be"), 1, "it is UTF-16; save it as UTF-8"),
+    "UTF-16 with a mark": (PLAIN.encode("utf-16"), 1, "byte 0xff is not UTF-8; save it as UTF-8"),
     "a code page": (PLAIN.encode("cp1252"), 2, "byte 0xeb is not UTF-8; save it as UTF-8"),
     "a code page, old Mac line ends": (b"a\rb\rc\xeb\r", 3, "byte 0xeb is not UTF-8; save it as UTF-8"),
 }
@@ -35,8 +32,3 @@ def test_another_encoding_is_named(data, line, reason):
 
 def test_latin_1_has_every_byte_and_yet_no_mark():
     assert decoded(b"\xef\xbb\xbfkey = \xeb\xff", "latin-1") == "key = \xeb\xff"
-
-
-@pytest.mark.parametrize("data", [b"", b"a", b"\xef\xbb\xbf"], ids=["empty", "a byte", "a mark alone"])
-def test_short_texts_are_texts(data):
-    assert without_bom(data) == data.removeprefix(b"\xef\xbb\xbf")

@@ -57,6 +57,6 @@ def _table(volume: MinioVolume, folder: str, suffix: str) -> dict[str, Any]:
 
 def _service_account(credentials: dict[str, Any]) -> dict[str, Any]:
     """Returns the entry as an export has it. Its claims, including its policy, are in a JSON Web Token."""
-    claims = json.loads(base64.urlsafe_b64decode(credentials["sessionToken"].split(".")[1] + "=="))
+    claims = json.loads(base64.urlsafe_b64decode(credentials["sessionToken"].split(".")[1]))
     policy = json.loads(base64.b64decode(claims["sessionPolicy"])) if claims.get("sessionPolicy") else None
     return credentials | {"parent": credentials["parentUser"], "claims": claims, "sessionPolicy": policy}

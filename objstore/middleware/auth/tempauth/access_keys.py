@@ -245,7 +245,7 @@ def session_key(key: bytes, pair_id: str, secret: str) -> bytes:
 
 
 def _id_of(digest: bytes) -> str:
-    return _ID_PREFIX + base64.b32encode(digest[:_ID_BYTES]).decode().rstrip("=")[:17]
+    return _ID_PREFIX + base64.b32encode(digest[:_ID_BYTES], padded=False).decode()[:17]
 
 
 def _secret_of(digest: bytes) -> str:

@@ -173,8 +173,7 @@ def _names(option: str) -> tuple[str, str]:
 
 def _unbase64(text: str) -> str:
     try:
-        padded = text.replace("-", "+") + "=" * (-len(text) % 4)
-        return base64.b64decode(padded, validate=True).decode("utf-8")
+        return base64.b64decode(text.replace("-", "+"), validate=True, padded=False).decode("utf-8")
     except binascii.Error, UnicodeError:
         raise ValueError("user64_ requires both names as base64-encoded UTF-8") from None
 
@@ -183,7 +182,7 @@ def option_for(account: str, name: str) -> str:
     """Returns the option name that declares a user: user_ if the names allow it, and otherwise user64_."""
     if account.isalnum() and account.isascii() and name.replace("_", "").isalnum() and name.isascii():
         return f"user_{account}_{name}"
-    encoded = (base64.b64encode(part.encode()).decode().rstrip("=") for part in (account, name))
+    encoded = (base64.b64encode(part.encode(), padded=False).decode() for part in (account, name))
     return "user64_" + "_".join(encoded)
 
 

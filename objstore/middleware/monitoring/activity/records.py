@@ -35,7 +35,7 @@ _NAME_MAX, _PATH_MAX, _AGENT_MAX = 1024, 4096, 256
 _SIGNED_BY = {".wsgi.tempurl": "a temporary URL", ".wsgi.formpost": "a signed form"}
 _ENDPOINTS = {"/info": "Info", "/metrics": "Metrics"}
 _REFUSALS = (401, 403)
-_NO_PARAMETERS: Mapping[str, str] = {}
+_NO_PARAMETERS: Mapping[str, str] = frozendict()
 _Decisions = Mapping[tuple[str, bool], Reason | None]
 
 

@@ -191,8 +191,8 @@ def test_a_list_from_windows_deletes_all_that_it_names(encoding, newline):
 
 
 NO_LISTS = {
-    "UTF-16": ("/c/a\n/c/b\n".encode("utf-16"), "it is UTF-16"),
-    "UTF-16 without a mark": ("/c/a\n/c/b\n".encode("utf-16-le"), "it is UTF-16"),
+    "UTF-16": ("/c/a\n/c/b\n".encode("utf-16"), "save the list as UTF-8"),
+    "UTF-16 without a mark": ("/c/a\n/c/b\n".encode("utf-16-le"), "save the list as UTF-8"),
     "old Mac line ends": (b"/c/a\r/c/b\r", "a line contains a carriage return"),
     "a long one of those": (b"/c/a\r" * 1000, "a line contains a carriage return"),
     "in a later line": (b"/c/a\n/c/b\r/c/a\n", "a line contains a carriage return"),

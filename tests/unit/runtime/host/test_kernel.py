@@ -44,11 +44,9 @@ def test_a_number_that_is_no_pid_holds_nobody(pid):
         kernel.pidfd_open(pid)
 
 
-@pytest.mark.parametrize("has_flags", sorted({False, hasattr(os, "RWF_NOWAIT")}))
 @pytest.mark.parametrize(("left", "count"), [(10, 4), (2, 4), (0, 4), (7, 0)])
-def test_what_is_cached_is_read_with_and_without_pythons_help(monkeypatch, has_flags, left, count):
+def test_what_is_cached_is_read(left, count):
     """Of this very file: temporary ones are on tmpfs, which refuses the flag. left: bytes up to its end."""
-    monkeypatch.setattr(kernel, "_HAS_READ_FLAGS", has_flags)
     buffer = bytearray(b"-" * (1 + count))
     with open(__file__, "rb") as file:
         content = file.read()
