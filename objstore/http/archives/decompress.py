@@ -7,6 +7,8 @@ from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 lazy import bz2
 
+_PACKED_BYTES = 16 << 10
+
 from objstore.runtime.concurrency.time_slice import TimeSlice
 
 
@@ -17,7 +19,7 @@ class Readable(Protocol):
 FORMATS: Mapping[str, Callable[[Any], Readable]] = {
     "tar": lambda packed: packed,
     "tar.gz": lambda packed: _Yielding(gzip.open(_Yielding(packed))),
-    "tar.bz2": lambda packed: _Yielding(bz2.open(_Yielding(packed))),
+    "tar.bz2": lambda packed: _Yielding(_Bunzip(_Yielding(packed))),
 }
 """For each format, the function that takes a Readable and returns its plain tar file.
 
@@ -32,3 +34,25 @@ class _Yielding:
     def read(self, size: int = -1, /) -> bytes:
         self._turns.give()
         return self._source.read(size)
+
+
+class _Bunzip:
+    """Replaces bz2.open(), which takes a damaged stream after the first one for the end of the file."""
+
+    def __init__(self, packed: Readable) -> None:
+        self._packed, self._stream = packed, bz2.BZ2Decompressor()
+
+    def read(self, size: int = -1, /) -> bytes:
+        piece = b""
+        while size and not piece:
+            data = b""
+            if self._stream.eof:
+                data = self._stream.unused_data
+                while not (data := data.lstrip(b"\0")):  # Tapes are padded with zeros.
+                    if not (data := self._packed.read(_PACKED_BYTES)):
+                        return b""
+                self._stream = bz2.BZ2Decompressor()
+            elif self._stream.needs_input and not (data := self._packed.read(_PACKED_BYTES)):
+                raise EOFError("the compressed data ends early")
+            piece = self._stream.decompress(data, size)
+        return piece

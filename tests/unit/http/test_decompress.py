@@ -15,7 +15,8 @@ pytestmark = pytest.mark.parametrize(("pack", "name"), [(gzip.compress, "tar.gz"
 
 
 def test_all_streams_are_read_as_one(pack, name):
-    assert FORMATS[name](io.BytesIO(pack(b"a") + pack(b"") + pack(b"b") + bytes(1000))).read(10) == b"ab"
+    unpacked = FORMATS[name](io.BytesIO(pack(b"a") + pack(b"") + bytes(40_000) + pack(b"b") + bytes(1000)))
+    assert b"".join(iter(lambda: unpacked.read(10), b"")) == b"ab"
 
 
 def test_a_large_result_is_never_held_whole_and_lets_others_have_their_turn(pack, name, monkeypatch):
