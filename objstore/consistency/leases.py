@@ -14,6 +14,7 @@ from __future__ import annotations
 import time
 import zlib
 from collections.abc import Callable
+from functools import cache
 
 from objstore.runtime.shared_memory.rows import Row, SharedRows
 
@@ -65,12 +66,7 @@ class Leases:
         return zlib.crc32(name.encode("utf-8", "surrogateescape")) % self._count
 
 
-_shared: Leases | None = None
-
-
+@cache
 def create() -> Leases:
-    """Returns the process's table, creating it on the first call. Call it before forking, so that workers share it."""
-    global _shared
-    if _shared is None:
-        _shared = Leases()
-    return _shared
+    """Returns the process's table. Call it before forking, so that workers share it."""
+    return Leases()

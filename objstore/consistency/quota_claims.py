@@ -2,28 +2,26 @@
 
 A worker adds claims only to its own row, and reads the others afterwards, so of two concurrent claims at least one sees
 the other. Any worker can end a claim. Nothing is locked, so a stopped worker cannot block the others.
+
+The table also adds up the claims of the current and the previous period of RECENT_S, whatever became of them. Two names
+can share such a sum, which is only an upper bound anyway.
 """
 
 from __future__ import annotations
 
 import hashlib
-import secrets
 import time
-from typing import NamedTuple
+from functools import cache
 
-from objstore.core.quota import QuotaUsage
+from objstore.core.quota import QuotaUsage, SeenClaims
 from objstore.runtime.shared_memory.rows import Row, SharedRows
+from objstore.wire.quota_claim import RECENT_S
 
-_CELLS = 4096
-_TOKEN, _NAME, _BYTES, _UNTIL, _CELL_WIDTH = range(5)
-"""The fields of a cell. A row begins with the number of its cells that may be in use."""
-
-
-class GrantedClaim(NamedTuple):
-    """others: The sum of the other claims on the same container."""
-
-    id: int
-    others: QuotaUsage
+_CELLS, _SUMS = 4096, 1024
+_ID, _NAME, _BYTES, _UNTIL, _CELL_WIDTH = range(5)
+"""The fields of a cell. A row begins with the number of its cells that may be in use, and only those are read."""
+_SUM_WIDTH = 3
+"""A sum consists of its period, its bytes and its objects."""
 
 
 class QuotaClaims:
@@ -31,53 +29,70 @@ class QuotaClaims:
 
     def __init__(self, cell_count: int = _CELLS) -> None:
         self._cell_count = cell_count
-        self._rows = SharedRows(1 + cell_count * _CELL_WIDTH)
+        self._sums_at = 1 + cell_count * _CELL_WIDTH
+        self._rows = SharedRows(self._sums_at + 2 * _SUMS * _SUM_WIDTH)
         self._own: Row | None = None
+        self._started_s = time.monotonic()
 
-    def grant(self, name: str, size_bytes: int, life_s: float) -> GrantedClaim | None:
+    def grant(self, name: str, claim_id: int, size_bytes: int, life_s: float) -> SeenClaims | None:
         """Records a claim for one object. Returns None if this worker's row is full."""
-        own = self._own = self._rows.take() if self._own is None else self._own
-        now_s = time.monotonic()
-        is_live = [until_s > now_s for until_s in _column(own, _UNTIL)]
-        index = [*is_live, False].index(False)
-        if index == self._cell_count:
+        now_s, digest = time.monotonic(), _digest(name)
+        # The servers of one supervisor share the table, so a claim can arrive several times.
+        if claim_id not in self._sizes(digest, now_s) and not self._add(digest, claim_id, size_bytes, now_s, life_s):
             return None
-        token, digest, at = 1 + secrets.randbits(52), _digest(name), 1 + index * _CELL_WIDTH
-        own[at + _TOKEN], own[at + _NAME], own[at + _BYTES] = float(token), digest, float(size_bytes)
-        own[at + _UNTIL] = now_s + life_s
-        own[0] = 1.0 + max([index, *(each for each, is_used in enumerate(is_live) if is_used)])
-        sizes = [
-            int(size)
-            for row in self._rows.rows()
-            for its_token, its_name, size, until_s in zip(
-                *(_column(row, at) for at in range(_CELL_WIDTH)), strict=False
-            )
-            if its_name == digest and until_s > now_s and its_token != token
-        ]
-        return GrantedClaim(token, QuotaUsage(sum(sizes), len(sizes)))
+        sizes = [size for its_id, size in self._sizes(digest, now_s).items() if its_id != claim_id]
+        return SeenClaims(QuotaUsage(sum(sizes), len(sizes)), self._recent(digest, now_s), now_s - self._started_s)
 
     def end(self, claim_id: int, after_s: float) -> None:
         """Shortens a claim. An unknown one is ignored."""
         for row in self._rows.rows():
-            if claim_id in (tokens := _column(row, _TOKEN)):
-                at = 1 + tokens.index(claim_id) * _CELL_WIDTH + _UNTIL
+            if claim_id in (ids := _column(row, _ID)):
+                at = 1 + ids.index(claim_id) * _CELL_WIDTH + _UNTIL
                 row[at] = min(row[at], time.monotonic() + after_s)
+
+    def _add(self, digest: int, claim_id: int, size_bytes: int, now_s: float, life_s: float) -> bool:
+        own = self._own = self._rows.take() if self._own is None else self._own
+        is_live = [until_s > now_s for until_s in _column(own, _UNTIL)]
+        index = [*is_live, False].index(False)
+        if index == self._cell_count:
+            return False
+        period = int(now_s // RECENT_S)
+        if own[at := self._sum_at(digest, period)] != period:
+            own[at + 1] = own[at + 2] = 0.0
+        own[at], own[at + 1], own[at + 2] = float(period), own[at + 1] + size_bytes, own[at + 2] + 1
+        at = 1 + index * _CELL_WIDTH
+        own[at + _ID], own[at + _NAME], own[at + _BYTES] = float(claim_id), float(digest), float(size_bytes)
+        own[at + _UNTIL] = now_s + life_s
+        own[0] = 1.0 + max([index, *(each for each, is_used in enumerate(is_live) if is_used)])
+        return True
+
+    def _sizes(self, digest: int, now_s: float) -> dict[int, int]:
+        """Returns the bytes of a name's live claims, by their ids."""
+        return {
+            int(claim_id): int(size)
+            for row in self._rows.rows()
+            for claim_id, name, size, until_s in zip(*(_column(row, at) for at in range(_CELL_WIDTH)), strict=False)
+            if name == digest and until_s > now_s
+        }
+
+    def _recent(self, digest: int, now_s: float) -> QuotaUsage:
+        places, oldest = [self._sum_at(digest, period) for period in range(2)], now_s // RECENT_S - 1
+        sums = [(row[at + 1], row[at + 2]) for row in self._rows.rows() for at in places if row[at] >= oldest]
+        return QuotaUsage(int(sum(size for size, _ in sums)), int(sum(count for _, count in sums)))
+
+    def _sum_at(self, digest: int, period: int) -> int:
+        return self._sums_at + (digest % _SUMS * 2 + period % 2) * _SUM_WIDTH
 
 
 def _column(row: Row, field: int) -> list[float]:
     return list(row[1 + field : 1 + int(row[0]) * _CELL_WIDTH : _CELL_WIDTH])
 
 
-def _digest(name: str) -> float:
-    return float(int.from_bytes(hashlib.blake2b(name.encode("utf-8", "surrogateescape"), digest_size=6).digest()))
+def _digest(name: str) -> int:
+    return int.from_bytes(hashlib.blake2b(name.encode("utf-8", "surrogateescape"), digest_size=6).digest())
 
 
-_shared: QuotaClaims | None = None
-
-
+@cache
 def create() -> QuotaClaims:
-    """Returns the process's table, creating it on the first call. Call it before forking, so that workers share it."""
-    global _shared
-    if _shared is None:
-        _shared = QuotaClaims()
-    return _shared
+    """Returns the process's table. Call it before forking, so that workers share it."""
+    return QuotaClaims()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain, repeat
+from typing import NamedTuple
 
 from objstore.core.errors import BodyTooLarge, RetryNeeded
 
@@ -69,16 +70,33 @@ class QuotaUsage:
     size_bytes: int = 0
     count: int = 0
 
+    def __add__(self, other: QuotaUsage) -> QuotaUsage:
+        return QuotaUsage(self.size_bytes + other.size_bytes, self.count + other.count)
 
-@dataclass(frozen=True, slots=True)
-class HeldClaim:
-    """An upload's claim on a container's quota.
 
-    others: The sum of the claims that other uploads held when this one was granted.
-    release: Ends the claim after this many seconds.
+def largest_usage(usages: Sequence[QuotaUsage]) -> QuotaUsage:
+    """Returns the most bytes and the most objects."""
+    return QuotaUsage(max(each.size_bytes for each in usages), max(each.count for each in usages))
+
+
+class SeenClaims(NamedTuple):
+    """What the servers knew about the claims on a quota when they granted one.
+
+    others: The sum of the claims that other uploads held.
+    recent: At least the sum of all claims of the last minutes, including this one and those that have ended.
+    age_s: For how long the servers have recorded claims.
     """
 
     others: QuotaUsage
+    recent: QuotaUsage
+    age_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class HeldClaim:
+    """An upload's claim on a quota. release() ends it after a number of seconds."""
+
+    seen: SeenClaims
     release: Callable[[int], None]
 
 

@@ -10,6 +10,7 @@ A bucket's uploads are stored in a hidden container of its account:
     marker: a part was replaced                    \0part\0u\0again
     marker: one of parts 700 to 799 was replaced   \0part\0u\0again007
     marker: the object may be committed now        \0part\0u\0commit
+    marker: its parts count for no quota           \0released\0u
     in the expiry queue only: check its parts      \0release\0k\0u
 
 An upload's id begins with its start time, so the uploads of a key are listed in the order in which they began. Its end
@@ -54,6 +55,7 @@ AFTER_IDS = "g"
 _HIDDEN = f"{RESERVED}uploads{RESERVED}"
 _SWIFTS = "+segments"
 PARTS_PREFIX, _MANIFEST = f"{RESERVED}part{RESERVED}", "m"
+RELEASED_PREFIX = f"{RESERVED}released{RESERVED}"
 _RELEASE_PREFIX = f"{RESERVED}release{RESERVED}"
 _NATIVE_SUFFIX = "00000005"
 _is_id = re.compile(r"[0-9a-f]{32}").fullmatch

@@ -21,6 +21,7 @@ from objstore.http.wsgi.free_space import USES_RESERVE_KEY
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access import quota_usage
 from objstore.object_access.contents import WriteContent
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.order import Order
@@ -178,6 +179,9 @@ class BoundStore:
     def info(self, path: ClientPath) -> ContainerInfo:
         """Returns the current settings of a path's container, with the format of its key."""
         return info_of(self.environ, path)
+
+    def counts_bytes(self, path: ClientPath) -> bool:
+        return quota_usage.counts_bytes(self.environ, *_container(path))
 
     def check_not_converted(self, key: ClientPath, began: ContainerInfo) -> None:
         check_not_converted(self.environ, key, began)

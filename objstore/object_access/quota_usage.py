@@ -2,26 +2,41 @@
 
 Overwriting an object frees its size, unless the old object is kept as a version. A container's usage includes its
 hidden versions container, the parts of its S3 multipart uploads, and the bytes in its BUCKET_segments.
+Parts that only wait for the expirer are subtracted if that makes a difference.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from objstore.core.errors import Damaged
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.quota import CONTAINER_QUOTA, NO_QUOTA, QuotaAllowance, QuotaUsage, limit_of
 from objstore.core.segment_names import bucket_of, segments_container
-from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID, hidden_container
+from objstore.core.uploads import (
+    BUCKET_FLAG,
+    RELEASED_PREFIX,
+    UPLOAD_ID,
+    hidden_container,
+    is_id,
+    part_name,
+    parts_prefix,
+)
 from objstore.core.version_names import versions_container
-from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
+from objstore.http.wsgi.environ import INFO, PART, Environ, InfoService, WSGIApp, client_path_of
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.object_access.errors import StoreUnavailable
+from objstore.object_access.subrequests import list_rows, path_of, read_current
 
 SOURCE = "QUOTA"
+Released = Callable[[str], int]
+"""Returns the released_bytes() of a container."""
 
 
-def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllowance:
+def remaining_quota(environ: Environ, account: str, container: str, released: Released | None = None) -> QuotaAllowance:
     """Returns the remaining quota of a container, from fresh usage. Usage is not fetched if it has no quota.
 
     Raises Damaged if the usage is unknown.
@@ -31,10 +46,10 @@ def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllo
     max_bytes, max_objects = limit_of(meta, "quota-bytes"), limit_of(meta, "quota-count")
     if max_bytes is None and max_objects is None:
         return NO_QUOTA
-    used_bytes, used_count = _usage(environ, account, container)
+    used_bytes, used_count = _usage(environ, account, container, released)
     if max_bytes is not None and (segments := segments_container(container)) != container:
         known = infos.container(environ, account, segments)
-        used_bytes += _usage(environ, account, segments)[0] if known.exists or known.is_damaged else 0
+        used_bytes += _usage(environ, account, segments, released)[0] if known.exists or known.is_damaged else 0
     return QuotaAllowance(((max_bytes, used_bytes),), ((max_objects, used_count),), names=(CONTAINER_QUOTA,))
 
 
@@ -48,17 +63,28 @@ def has_quota(environ: Environ, account: str, container: str) -> bool:
     return bucket is not None and limit_of(infos.container(environ, account, bucket).meta, "quota-bytes") is not None
 
 
-def quotas_of_upload(environ: Environ, account: str, container: str) -> list[QuotaAllowance]:
+def counts_bytes(environ: Environ, account: str, container: str) -> bool:
+    """Returns whether the bytes of a container may count for a quota, including one of its account."""
+    infos: InfoService = environ[INFO]
+    owner = infos.account(environ, account)
+    is_limited = "quota-bytes" in owner.meta or any(name.startswith("quota-bytes") for name in owner.sysmeta)
+    return is_limited or has_quota(environ, account, container)
+
+
+def quotas_of_upload(
+    environ: Environ, account: str, container: str, released: Released | None = None
+) -> list[QuotaAllowance]:
     """Returns what remains of a container's own quota and, for BUCKET_segments, of the bytes of BUCKET.
 
     Raises Damaged.
     """
-    of_bucket = NO_QUOTA if (bucket := bucket_of(container)) is None else remaining_quota(environ, account, bucket)
-    found = remaining_quota(environ, account, container), replace(of_bucket, of_count=())
+    bucket = bucket_of(container)
+    of_bucket = NO_QUOTA if bucket is None else remaining_quota(environ, account, bucket, released)
+    found = remaining_quota(environ, account, container, released), replace(of_bucket, of_count=())
     return [quota for quota in found if quota.is_limited]
 
 
-def _usage(environ: Environ, account: str, container: str) -> tuple[int, int]:
+def _usage(environ: Environ, account: str, container: str, released: Released | None) -> tuple[int, int]:
     """Returns the bytes and the objects of a container and of its hidden containers. Raises Damaged."""
     infos: InfoService = environ[INFO]
     info = _counted(infos.container(environ, account, container, fresh=True))
@@ -69,7 +95,8 @@ def _usage(environ: Environ, account: str, container: str) -> tuple[int, int]:
         # Most objects are symlinks to a version in the hidden container, and the pair counts as one object.
         used_count = max(used_count, hidden.object_count)
     if info.sysmeta.get(BUCKET_FLAG):
-        used_bytes += hidden_bytes(environ, ClientPath("v1", account, container), fresh=True)
+        part_bytes = hidden_bytes(environ, ClientPath("v1", account, container), fresh=True)
+        used_bytes += max(0, part_bytes - released(container)) if released and part_bytes else part_bytes
     return used_bytes, used_count
 
 
@@ -80,8 +107,35 @@ def hidden_bytes(environ: Environ, path: ClientPath, *, fresh: bool) -> int:
     return _counted(hidden).bytes_used
 
 
+def released_bytes(app: WSGIApp, environ: Environ, bucket: ClientPath) -> int:
+    """Returns the size of a bucket's listed parts that are no longer needed. Call it after fetching the usage."""
+    rows = partial(list_rows, app, environ, bucket, hidden_container(bucket.container or ""))
+    try:
+        uploads = [row["name"].removeprefix(RELEASED_PREFIX) for row in rows(RELEASED_PREFIX)]
+        return sum(row["bytes"] for upload in uploads for row in rows(parts_prefix(upload)))
+    except StoreUnavailable:
+        return 0
+
+
 def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> QuotaUsage:
-    """Returns the stored usage of the object that a PUT replaces. `info` describes the object's container."""
+    """Returns the stored usage that a PUT replaces. `info` describes the object's container.
+
+    A part replaces an earlier one of its number, and its upload is going to replace the object.
+    """
+    return _freed_object(app, environ, info) + _freed_part(app, environ)
+
+
+def _freed_part(app: WSGIApp, environ: Environ) -> QuotaUsage:
+    path = client_path_of(environ)
+    if path is None or PART not in environ or not is_id(environ[PART][0]):
+        return QuotaUsage()
+    part = path._replace(container=hidden_container(path.container or ""), obj=part_name(*environ[PART]))
+    response = read_current(app, environ, path_of(part), "HEAD")
+    response.discard()
+    return QuotaUsage(int(response.headers["content-length"]) if response.is_success else 0)
+
+
+def _freed_object(app: WSGIApp, environ: Environ, info: ContainerInfo) -> QuotaUsage:
     if info.keeps_versions:
         return QuotaUsage()
     response = _head(app, environ, "symlink=get&multipart-manifest=get")

@@ -8,18 +8,21 @@ the parts. The parts are queued for the expirer, which waits for the downloads t
 (wire/part_holds.py). If the queue refuses them, they are deleted at once.
 
 For a native upload, a request only queues the release, and the expirer has the locations read. The expirer and the
-upload reaper act without a client's request, so they also demand the proof of unused_parts.py.
+upload reaper act without a client's request, so they also demand the proof of unused_parts.py. Under a quota,
+the request reads the locations too, and marks the parts as released, so that they stop counting at once.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.uploads import (
+    RELEASED_PREFIX,
     S3_ETAG,
     UPLOAD_ID,
     UploadState,
@@ -38,6 +41,7 @@ from objstore.core.uploads import (
 from objstore.core.version_names import legacy_prefix
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_access.bound import BoundStore
+from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.store import is_gone
 from objstore.object_layer.histories import history_of
@@ -48,6 +52,8 @@ from objstore.object_layer.version_history import PossibleOwner, check_stored, l
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _CONCURRENCY = 8
+_RELEASED = {"content-type": "application/octet-stream", "x-delete-after": "120"}
+"""The headers of the marker that takes an upload's parts out of quotas. It expires after the expirer's turn."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +84,11 @@ class PartCleanup:
         entry = release_name(path.obj or "", made.upload)
         if not (self.is_native(made.upload, info) and self.store.delete_later(_hidden(path), [entry])):
             self.release(path, info, made)
+        elif self.store.counts_bytes(path):
+            with suppress(StoreUnavailable):  # The parts then count until they are deleted.
+                if self._unused_parts(path, info, made, is_over=False) is not None:
+                    marker = _hidden(path)._replace(obj=RELEASED_PREFIX + made.upload)
+                    self.store.using_reserve().write(marker, EmptyRecord(_RELEASED))
 
     def release(
         self,
@@ -98,27 +109,34 @@ class PartCleanup:
 
         Returns whether the parts were deleted.
         """
-        # The order matters. An abort writes its marker before it deletes the record, and a completion stores the object
-        # before it deletes either.
-        key, is_native = path.obj or "", is_native_id(made.upload)
-        record = _hidden(path)._replace(obj=upload_name(UploadState.OPEN, key, made.upload))
-        if is_native and self.store.head(record).is_there:
+        if (parts := self._unused_parts(path, info, made, is_over=is_over)) is None:
             return False
-        parts = None if is_over else self.listed_parts(path, made.upload)
-        has_marker = parts is not None and any(row["name"] == commit_marker_name(made.upload) for row in parts[1])
-        if has_marker and self._may_be_completed(record, made.upload):
-            return False
-        if has_marker or not is_id(made.upload):  # Completions with different lists may have stored other ETags.
-            made = UploadedObject(made.upload, "", made.at)
-        if self.object_using_parts(path, info, made) is not None:
-            return False
-        container, rows = parts or self.listed_parts(path, made.upload)
+        container, rows = parts
         if is_due is not None and rows and not is_due(prove_unused(self.store, path, made.upload, rows)):
             return False
         self.delete_listed(container, rows)
-        if is_over or not is_native:
-            self.delete_now(_hidden(path), [upload_name(UploadState.DONE, key, made.upload)])
+        if is_over or not is_native_id(made.upload):
+            self.delete_now(_hidden(path), [upload_name(UploadState.DONE, path.obj or "", made.upload)])
         return True
+
+    def _unused_parts(
+        self, path: ClientPath, info: ContainerInfo, made: UploadedObject, *, is_over: bool
+    ) -> tuple[ClientPath, list[Row]] | None:
+        """Returns the listed_parts() of an upload, or None if they may be needed."""
+        # The order matters. An abort writes its marker before it deletes the record, and a completion stores the object
+        # before it deletes either.
+        record = _hidden(path)._replace(obj=upload_name(UploadState.OPEN, path.obj or "", made.upload))
+        if is_native_id(made.upload) and self.store.head(record).is_there:
+            return None
+        parts = None if is_over else self.listed_parts(path, made.upload)
+        has_marker = parts is not None and any(row["name"] == commit_marker_name(made.upload) for row in parts[1])
+        if has_marker and self._may_be_completed(record, made.upload):
+            return None
+        if has_marker or not is_id(made.upload):  # Completions with different lists may have stored other ETags.
+            made = UploadedObject(made.upload, "", made.at)
+        if self.object_using_parts(path, info, made) is not None:
+            return None
+        return parts or self.listed_parts(path, made.upload)
 
     def _may_be_completed(self, record: ClientPath, upload: str) -> bool:
         """Returns whether a request may still store the object of an upload whose commit marker is listed."""
@@ -134,7 +152,7 @@ class PartCleanup:
         uploads = {row["name"]: parsed[2] for row in rows if (parsed := parse_upload(row["name"])) is not None}
         known = set(uploads.values())
         # Delete the records immediately, so that a new bucket of the same name does not inherit the uploads.
-        self.delete_now(hidden, list(uploads))
+        self.delete_now(hidden, [*uploads, *(row["name"] for row in rows if row["name"].startswith(RELEASED_PREFIX))])
         # The parts of other uploads are already queued for the expirer, or their release is.
         self.delete_listed(hidden, [row for row in rows if upload_of_part(row["name"]) in known])
         self.store.delete(hidden)

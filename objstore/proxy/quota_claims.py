@@ -1,17 +1,18 @@
-"""Sends an upload's claim on a quota (wire/quota_claim.py) to one server, which puts the claims into one order.
+"""Sends an upload's claim on a quota (wire/quota_claim.py) to the servers of all primaries of a container.
 
-Every proxy chooses the container's first primary. The next one takes its place only if it fails, and not if it is
-merely slow, because uploads whose claims are on different servers do not see each other.
+Each server puts the claims into an order of its own. The largest sums count, so it suffices that one server has seen
+all live claims. The others may have restarted, or may have missed some.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from functools import partial
+import secrets
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import title
-from objstore.core.quota import HeldClaim, QuotaUnavailable, QuotaUsage
+from objstore.core.quota import HeldClaim, QuotaUnavailable, SeenClaims, largest_usage
 from objstore.http.status import is_success
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest, wait_for_completed
@@ -19,7 +20,7 @@ from objstore.proxy.headers import trace_headers
 from objstore.proxy.services import Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.quota_claim import CLAIM, CLAIM_ID, CLAIMED, KEEP, RESERVE, numbers_in
+from objstore.wire.quota_claim import CLAIM, CLAIM_ID, ID_BITS, KEEP, RESERVE, decode_seen
 from objstore.wire.request import RESERVED_TOO
 
 _TIMEOUT_S = 3.0
@@ -29,32 +30,46 @@ def claim_quota(services: Services, environ: Environ, account: str, container: s
     """Raises QuotaUnavailable if no primary grants the claim."""
     place = services.container_place(account, container)
     common = [("Host", "localhost"), ("Content-Length", "0"), RESERVED_TOO, *trace_headers(environ)]
+    common.append((title(CLAIM_ID), str(secrets.randbits(ID_BITS))))
 
-    def send(node: ReplicaLocation, headers: Mapping[str, int]) -> Mapping[str, str]:
-        own = [(title(name), str(value)) for name, value in headers.items()]
-        return _response(services, node, BackendRequest(RESERVE, place.path, [*common, *own]))
+    def request(name: str, value: int) -> BackendRequest:
+        return BackendRequest(RESERVE, place.path, [*common, (title(name), str(value))])
 
-    def release(node: ReplicaLocation, claim_id: int, keep_s: int) -> None:
-        send(node, {CLAIM_ID: claim_id, KEEP: keep_s})
+    servers = list({node.address: node for node in place.primaries}.values())
+    asked = [node for node in servers if not services.errors.is_frozen(node)] or servers
+    granting, seen = [], []
+    for node, headers in _responses(services, asked, request(CLAIM, size_bytes)):
+        with suppress(BadRequest):
+            seen.append(decode_seen(headers))
+            granting.append(node)
+    if not seen:
+        raise QuotaUnavailable("The quota could not be checked, because no container server responded. Try again.")
 
-    for node in sorted(place.primaries, key=services.errors.is_frozen):
-        found = send(node, {CLAIM: size_bytes})
-        try:
-            others, (claim_id,) = QuotaUsage(*numbers_in(found.get(CLAIMED), 2)), numbers_in(found.get(CLAIM_ID), 1)
-        except BadRequest:
-            continue
-        return HeldClaim(others, partial(release, node, claim_id))
-    raise QuotaUnavailable("The quota could not be checked, because no container server responded. Try again.")
+    def release(keep_s: int) -> None:
+        _responses(services, granting, request(KEEP, keep_s))
+
+    others, recent, ages = zip(*seen, strict=True)
+    return HeldClaim(SeenClaims(largest_usage(others), largest_usage(recent), max(ages)), release)
 
 
-def _response(services: Services, node: ReplicaLocation, request: BackendRequest) -> Mapping[str, str]:
-    """Returns the headers of a successful response, and otherwise none."""
-    exchange = services.caller.start(node, request)
+def _responses(
+    services: Services, nodes: Sequence[ReplicaLocation], request: BackendRequest
+) -> list[tuple[ReplicaLocation, Mapping[str, str]]]:
+    """Sends a request to all nodes at once, and returns the headers of the successful responses."""
+    exchanges, found = [services.caller.start(node, request) for node in nodes], []
+    deadline_s = green.monotonic() + _TIMEOUT_S
     try:
-        if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + _TIMEOUT_S):
-            services.faults.silent(node)
-        elif exchange.failure is not None:
-            services.faults.failed(node, exchange.failure)
-        return exchange.head.headers if exchange.head is not None and is_success(exchange.head.status) else {}
+        waiting = [each for each in exchanges if each.failure is None]
+        while completed := wait_for_completed(waiting, deadline_s):
+            waiting = [each for each in waiting if each not in completed]
+        for node, exchange in zip(nodes, exchanges, strict=True):
+            if exchange in waiting:
+                services.faults.silent(node)
+            elif exchange.failure is not None:
+                services.faults.failed(node, exchange.failure)
+            elif exchange.head is not None and is_success(exchange.head.status):
+                found.append((node, exchange.head.headers))
+        return found
     finally:
-        exchange.discard()
+        for exchange in exchanges:
+            exchange.discard()

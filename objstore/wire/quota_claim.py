@@ -1,9 +1,12 @@
 """RESERVE, by which an upload claims a part of a container's quota until its row counts. This is an extension.
 
     RESERVE /device/partition/account/container
+        X-Backend-Objstore-Claim-Id: <id>                    a random number of ID_BITS bits
         X-Backend-Objstore-Claim: <bytes>
-    201    X-Backend-Objstore-Claim-Id: <id>
-           X-Backend-Objstore-Claimed: <bytes> <objects>     the sum of the container's other claims
+    201    X-Backend-Objstore-Claimed: <bytes> <objects>     the sum of the container's other live claims
+           X-Backend-Objstore-Recent: <bytes> <objects> <milliseconds>
+                                                             at least the sum of all its claims of the last RECENT_S,
+                                                             and the time since the server began to record them
     529    the server has no room for another claim
 
     RESERVE /device/partition/account/container
@@ -17,14 +20,33 @@ A claim ends by itself after LIFE_S. The server reads no database. See middlewar
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 
 from objstore.core.errors import BadRequest
+from objstore.core.quota import QuotaUsage, SeenClaims
 
 RESERVE = "RESERVE"
-CLAIM, CLAIM_ID = "x-backend-objstore-claim", "x-backend-objstore-claim-id"
-CLAIMED, KEEP = "x-backend-objstore-claimed", "x-backend-objstore-keep"
+CLAIM, CLAIM_ID, KEEP = "x-backend-objstore-claim", "x-backend-objstore-claim-id", "x-backend-objstore-keep"
+ID_BITS = 52
 LIFE_S = 60
+RECENT_S = 600
+"""Well above the two minutes by which the counts of an account can lag."""
+_CLAIMED, _RECENT = "x-backend-objstore-claimed", "x-backend-objstore-recent"
 _is_number = re.compile("[0-9]{1,24}").fullmatch
+
+
+def encode_seen(seen: SeenClaims) -> dict[str, str]:
+    others, recent, age_s = seen
+    return {
+        _CLAIMED: f"{others.size_bytes} {others.count}",
+        _RECENT: f"{recent.size_bytes} {recent.count} {int(age_s * 1000)}",
+    }
+
+
+def decode_seen(headers: Mapping[str, str]) -> SeenClaims:
+    """Raises BadRequest."""
+    size_bytes, count, age_ms = numbers_in(headers.get(_RECENT), 3)
+    return SeenClaims(QuotaUsage(*numbers_in(headers.get(_CLAIMED), 2)), QuotaUsage(size_bytes, count), age_ms / 1000)
 
 
 def numbers_in(text: str | None, count: int) -> list[int]:

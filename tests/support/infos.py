@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
-from objstore.core.quota import HeldClaim, QuotaUsage
+from objstore.core.quota import HeldClaim, QuotaUsage, SeenClaims
+from objstore.wire.quota_claim import RECENT_S
 
 
 class FixedInfos:
@@ -26,7 +27,7 @@ class FixedInfos:
         return True
 
     def claim_quota(self, environ, account, container, size_bytes):
-        return HeldClaim(QuotaUsage(), lambda keep_s: None)
+        return HeldClaim(SeenClaims(QuotaUsage(), QuotaUsage(size_bytes, 1), RECENT_S), lambda keep_s: None)
 
     def container(self, environ, account, container, *, fresh=False):
         self.asked.append(f"{account}/{container}")

@@ -130,7 +130,8 @@ def _role(
     if uploads.bucket_of(container) is not None:
         state, _, upload = uploads.parse_upload(name) or (None, "", uploads.upload_of_part(name) or "")
         is_part = state is None and name.rpartition(RESERVED)[2].isdecimal()
-        use = SpaceUse.UPLOADS if state is uploads.UploadState.OPEN else SpaceUse.UNEXPLAINED
+        is_explained = state is uploads.UploadState.OPEN or name.startswith(uploads.RELEASED_PREFIX)
+        use = SpaceUse.UPLOADS if is_explained else SpaceUse.UNEXPLAINED
         return use, upload_alias(account, upload), size if is_part else 0
     alias = versions.alias_of(path, headers, timestamp) if _has_snapshots(bucket.sysmeta) else None
     if (version := versions.version_at(container, name)) is None:

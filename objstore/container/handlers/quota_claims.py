@@ -6,16 +6,13 @@ from objstore.consistency.quota_claims import QuotaClaims
 from objstore.http.status import TOO_MANY_BACKEND_REQUESTS, HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.wire.quota_claim import CLAIM, CLAIM_ID, CLAIMED, KEEP, LIFE_S, numbers_in
+from objstore.wire.quota_claim import CLAIM, CLAIM_ID, KEEP, LIFE_S, encode_seen, numbers_in
 
 
 def reserve(claims: QuotaClaims, request: Request) -> Response:
-    path = request.backend_path(4, 4)
-    if (claim_id := request.header(CLAIM_ID)) is not None:
-        claims.end(numbers_in(claim_id, 1)[0], numbers_in(request.header(KEEP), 1)[0])
+    path, (claim_id,) = request.backend_path(4, 4), numbers_in(request.header(CLAIM_ID), 1)
+    if (keep := request.header(KEEP)) is not None:
+        claims.end(claim_id, numbers_in(keep, 1)[0])
         return Response(HTTPStatus.NO_CONTENT)
-    granted = claims.grant(f"{path.account}/{path.container}", numbers_in(request.header(CLAIM), 1)[0], LIFE_S)
-    if granted is None:
-        return Response(TOO_MANY_BACKEND_REQUESTS)
-    others = granted.others
-    return Response(HTTPStatus.CREATED, {CLAIM_ID: str(granted.id), CLAIMED: f"{others.size_bytes} {others.count}"})
+    seen = claims.grant(f"{path.account}/{path.container}", claim_id, numbers_in(request.header(CLAIM), 1)[0], LIFE_S)
+    return Response(TOO_MANY_BACKEND_REQUESTS) if seen is None else Response(HTTPStatus.CREATED, encode_seen(seen))

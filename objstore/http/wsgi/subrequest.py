@@ -40,6 +40,7 @@ _NOT_INHERITED = frozenset(
         keys.ON_CONFLICT,
         keys.OPERATION,
         keys.OWNER,
+        keys.PART,
         keys.PATH,
         keys.RAW_TARGET,
         keys.SEGMENTS,

@@ -7,18 +7,21 @@
 Only reseller administrators can set or remove quotas, and quotas apply neither to them nor to the paired site. Any user
 who may read the account can see its quotas.
 
-Usage comes from the account servers, and includes versions. The uploads that it still lacks count by their claims
-(upload_claim.py). Overwriting an object frees its size, unless the old object is kept as a version.
+Usage includes versions. Overwriting an object frees its size, unless the old object is kept as a version.
+
+The account's counts lack the latest uploads, so they decide only if there is also room for all recent claims
+(upload_claim.py). Otherwise the containers are counted (account_recount.py). Servers that have just started do not know
+the earlier claims, and one recount after their start then takes the place of those.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from objstore.authz.check import is_system_request
+from objstore.authz.check import denial, is_system_request
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import Settings, reads
@@ -27,7 +30,7 @@ from objstore.core.http.headers import environ_key, header_name, title
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.names import RESERVED, ClientPath
 from objstore.core.policy import Policies
-from objstore.core.quota import QuotaAllowance, QuotaUsage, is_settable, limit_of
+from objstore.core.quota import QuotaAllowance, QuotaUsage, SeenClaims, is_settable, limit_of
 from objstore.core.replicas import SITE_PEER
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import capabilities
@@ -35,14 +38,14 @@ from objstore.http.wsgi.environ import INFO, QUOTAS, RESELLER, Environ, StartRes
 from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
+from objstore.middleware.limits.account_recount import AccountRecounts, Recount
 from objstore.middleware.limits.container_quotas import limited_upload, over_quota
 from objstore.middleware.limits.upload_claim import UploadLimits
+from objstore.wire.quota_claim import RECENT_S
 
 _UNITS = ("bytes", "count")
 _NAMES = ("account's quota", "account's quota for this storage policy")
 _CLAIMS_NAME = f"{RESERVED}quota"
-_REPORT_S = 5
-"""The account's counts follow a write within this time, unless its container server has many containers to report."""
 
 
 @dataclass(frozen=True)
@@ -54,6 +57,7 @@ class AccountQuotas:
     def __init__(self, app: WSGIApp, policies: Policies) -> None:
         self._app = app
         self._policies = policies
+        self._recounts = AccountRecounts(app)
         self._stored = dict(_names(policies))
         """Maps each lower-case client header of a quota to the header under which the account stores it."""
         self._shown = {stored: shown for shown, stored in self._stored.items()}
@@ -73,7 +77,7 @@ class AccountQuotas:
         method, app = environ["REQUEST_METHOD"], self._app
         if method in ("PUT", "POST") and self._is_limited(environ, path):
             if method == "PUT" and path.obj is not None:
-                limits = UploadLimits(_CLAIMS_NAME, lambda: [self._fetch_remaining(environ, path)], lambda: _REPORT_S)
+                limits = UploadLimits(_CLAIMS_NAME, partial(self._remaining_for, environ, path))
                 app = partial(limited_upload, app, limits)
             else:
                 environ.setdefault(QUOTAS, ())
@@ -125,7 +129,7 @@ class AccountQuotas:
     def _refusal_when_full(self, environ: Environ, path: ClientPath) -> Response | None:
         """Checks a write that stores no object."""
         try:
-            quota = self._fetch_remaining(environ, path)
+            quota = self._remaining(*_fetch_infos(environ, path))
         except Damaged as error:
             return damaged(error)
         if quota.takes(QuotaUsage()):
@@ -133,14 +137,22 @@ class AccountQuotas:
         acl = None if path.obj is None else environ[INFO].container(environ, path.account, path.container).write_acl
         return over_quota(Request(environ), acl, quota.exceeded_by(QuotaUsage()))
 
-    def _fetch_remaining(self, environ: Environ, path: ClientPath) -> QuotaAllowance:
-        """Raises Damaged."""
-        infos = environ[INFO]
-        account: AccountInfo = infos.account(environ, path.account, fresh=True)
-        if account.is_damaged or account.lacks_rows:
-            raise Damaged("The account")
-        container = None if path.obj is None else infos.container(environ, path.account, path.container)
-        return self._remaining(account, container)
+    def _remaining_for(
+        self, environ: Environ, path: ClientPath, wanted: QuotaUsage, seen: SeenClaims | None
+    ) -> list[QuotaAllowance]:
+        """Implements UploadLimits.remaining."""
+        account, container = _fetch_infos(environ, path)
+        assert path.account is not None and container is not None
+        quota, index = self._remaining(account, container), container.policy_index
+        most = wanted if seen is None else seen.recent
+        is_clear = quota.takes(most)
+        if is_clear and seen is not None and seen.age_s < RECENT_S:
+            earlier = self._recounts.within(path.account, seen.age_s)
+            is_clear = earlier is not None and _recounted(quota, earlier, index).takes(most)
+        # A stranger causes no recount.
+        if is_clear or denial(Request(dict(environ)), container.write_acl) is not None:
+            return [quota]
+        return [_recounted(quota, self._recounts.fresh(environ, path.account), index)]
 
     def _remaining(self, account: AccountInfo, container: ContainerInfo | None) -> QuotaAllowance:
         """Returns the remaining quota of the account, including its quota for the container's storage policy."""
@@ -159,6 +171,25 @@ class AccountQuotas:
         used = {"bytes": "bytes-used", "count": "object-count"}[unit]
         limit = limit_of(account.sysmeta, f"quota-{unit}-policy-{index}")
         return limit, account.policy_usage.get(f"{policy.name.lower()}-{used}", 0)
+
+
+def _fetch_infos(environ: Environ, path: ClientPath) -> tuple[AccountInfo, ContainerInfo | None]:
+    """Returns the account with its current counts, and the container of an object. Raises Damaged."""
+    infos = environ[INFO]
+    account: AccountInfo = infos.account(environ, path.account, fresh=True)
+    if account.is_damaged or account.lacks_rows:
+        raise Damaged("The account")
+    return account, None if path.obj is None else infos.container(environ, path.account, path.container)
+
+
+def _recounted(quota: QuotaAllowance, recount: Recount, policy_index: int) -> QuotaAllowance:
+    """Returns the quotas of an account and of a policy with the usage that a recount has found."""
+    usages = sum(recount.by_policy.values(), QuotaUsage()), recount.by_policy.get(policy_index, QuotaUsage())
+    return replace(
+        quota,
+        of_bytes=tuple((limit, used.size_bytes) for (limit, _), used in zip(quota.of_bytes, usages, strict=False)),
+        of_count=tuple((limit, used.count) for (limit, _), used in zip(quota.of_count, usages, strict=False)),
+    )
 
 
 def _has_quota(account: AccountInfo) -> bool:

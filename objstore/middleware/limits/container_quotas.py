@@ -19,10 +19,10 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads
 from objstore.core.errors import Damaged
 from objstore.core.info import ContainerInfo
+from objstore.core.names import ClientPath
 from objstore.core.quota import EXCEEDED, QuotaAllowance, QuotaExceeded, QuotaUnavailable, QuotaUsage, is_settable
 from objstore.core.replicas import SITE_PEER
 from objstore.core.segment_names import bucket_of
-from objstore.core.uploads import BUCKET_FLAG, hidden_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import (
@@ -30,7 +30,6 @@ from objstore.http.wsgi.environ import (
     QUOTA_CLAIMS,
     QUOTAS,
     Environ,
-    InfoService,
     StartResponse,
     WSGIApp,
     client_path_of,
@@ -41,14 +40,12 @@ from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.limits.quota_body import QuotaBody, limit_body_to_quota
 from objstore.middleware.limits.upload_claim import UploadClaim, UploadLimits
-from objstore.object_access.quota_usage import freed_by_upload, has_quota, quotas_of_upload
+from objstore.object_access.quota_usage import freed_by_upload, has_quota, quotas_of_upload, released_bytes
 
 _SET = {"HTTP_X_CONTAINER_META_QUOTA_BYTES": "bytes", "HTTP_X_CONTAINER_META_QUOTA_COUNT": "count"}
 _SHORT_BYTES = 65536
 """A body up to this size is checked only once, before it arrives."""
 _ANY_BYTES = 1 << 62
-_SHARD_REPORT_S = 3
-"""The counts of a sharded container follow a write within this time."""
 
 
 @dataclass(frozen=True)
@@ -67,24 +64,25 @@ class ContainerQuotas:
                 app = _setting_refusal(environ) or app
             elif method == "PUT" and not environ.get(SITE_PEER):
                 if has_quota(environ, path.account or "", path.container):
-                    app = partial(limited_upload, app, _limits_of(environ, path.account or "", path.container))
+                    app = partial(limited_upload, app, _limits_of(app, environ, path.account or "", path.container))
             elif method == "POST" and has_quota(environ, path.account or "", path.container):
                 environ.setdefault(QUOTAS, ())
         return app(environ, start_response)
 
 
-def _limits_of(environ: Environ, account: str, container: str) -> UploadLimits:
-    def lag_s() -> int:
-        infos: InfoService = environ[INFO]
-        info = infos.container(environ, account, container)
-        if info.sysmeta.get(BUCKET_FLAG) and not info.shard_generation:
-            info = infos.container(environ, account, hidden_container(container))
-        return _SHARD_REPORT_S if info.shard_generation else 0
+def _limits_of(app: WSGIApp, environ: Environ, account: str, container: str) -> UploadLimits:
+    def released(name: str) -> int:
+        return released_bytes(app, environ, ClientPath("v1", account, name))
+
+    def remaining(wanted: QuotaUsage, _: object) -> list[QuotaAllowance]:
+        quotas = quotas_of_upload(environ, account, container)
+        is_clear = all(quota.takes(wanted) for quota in quotas)
+        return quotas if is_clear else quotas_of_upload(environ, account, container, released)
 
     bucket = container
     while (outer := bucket_of(bucket)) is not None:  # A bucket and its segments share their claims.
         bucket = outer
-    return UploadLimits(bucket, partial(quotas_of_upload, environ, account, container), lag_s)
+    return UploadLimits(bucket, remaining)
 
 
 def limited_upload(
@@ -116,7 +114,7 @@ def _early_refusal(
     """Checks an upload before its body, and arranges its claim. Raises what UploadClaim.take() does."""
     size = Request(environ).content_length
     is_short = size is not None and size <= _SHORT_BYTES
-    for quota in claim.take(size or 0) if is_short else limits.remaining():
+    for quota in claim.take(size or 0) if is_short else limits.remaining(QuotaUsage(size or 0, 1), None):
         if (refused := _quota_refusal(app, environ, info, quota)) is not None:
             return refused
     if not is_short:

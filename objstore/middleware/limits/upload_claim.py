@@ -12,27 +12,30 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from objstore.core.names import ClientPath
-from objstore.core.quota import HeldClaim, QuotaAllowance, QuotaUnavailable, QuotaUsage
+from objstore.core.quota import HeldClaim, QuotaAllowance, QuotaUnavailable, QuotaUsage, SeenClaims
+from objstore.core.uploads import BUCKET_FLAG, hidden_container
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
 from objstore.object_access.quota_usage import freed_by_upload
 from objstore.runtime import green
+from objstore.wire.quota_claim import LIFE_S
 
 WAIT_S = 15.0
 """How long an upload waits for the claims of others. The object servers wait for its body meanwhile."""
 _FIRST_PAUSE_S, _PAUSE_MAX_S = 0.01, 0.5
+_SHARD_REPORT_S = 3
+"""The counts of a sharded container follow a write within this time."""
 
 
 class UploadLimits(NamedTuple):
     """The quotas of a container, or those of an account.
 
     name: The container under whose name the uploads that they count are claimed. It need not exist.
-    remaining: Fetches what they still allow. It raises Damaged.
-    lag_s: Returns how long their usage may lack a stored upload. Its claim is kept that long.
+    remaining: Fetches what they still allow, as exactly as is needed to decide on this usage. Before the upload has a
+    claim, it gets None for the claims. It raises Damaged or QuotaUnavailable.
     """
 
     name: str
-    remaining: Callable[[], list[QuotaAllowance]]
-    lag_s: Callable[[], int]
+    remaining: Callable[[QuotaUsage, SeenClaims | None], list[QuotaAllowance]]
 
 
 class UploadClaim:
@@ -61,15 +64,25 @@ class UploadClaim:
     def release(self, is_stored: bool = False) -> None:
         held, self._held = self._held, None
         if held is not None:
-            held.release(self._limits.lag_s() if is_stored else 0)
+            held.release(self._lag_s() if is_stored else 0)
+
+    def _lag_s(self) -> int:
+        """Returns how long the counts of the container may lack a stored upload."""
+        info = self._infos.container(self._environ, self._account, self._container)
+        if info.sysmeta.get(BUCKET_FLAG) and not info.shard_generation:
+            info = self._infos.container(self._environ, self._account, hidden_container(self._container))
+        return _SHARD_REPORT_S if info.shard_generation else 0
 
     def _attempt(self, size_bytes: int) -> list[QuotaAllowance] | None:
         """Returns None if the upload fits only without the claims of others."""
         self.release()
+        began_s = green.monotonic()
         self._held = self._infos.claim_quota(self._environ, self._account, self._limits.name, size_bytes)
-        own, others = QuotaUsage(size_bytes, 1), self._held.others
-        together = QuotaUsage(size_bytes + others.size_bytes, 1 + others.count)
-        quotas = self._limits.remaining()
+        own = QuotaUsage(size_bytes, 1)
+        together = own + self._held.seen.others
+        quotas = self._limits.remaining(together, self._held.seen)
+        if green.monotonic() - began_s > LIFE_S / 2:  # The claim must outlast the write.
+            raise QuotaUnavailable("The quota could not be checked in time. Try again.")
         if all(quota.takes(together) for quota in quotas):
             return quotas
         info = self._infos.container(self._environ, self._account, self._container)

@@ -244,7 +244,8 @@ class _EntryMerge:
                 if version.storage_class:
                     headers[STORED_CLASS] = version.storage_class
                 put = partial(ObjectService.put_part, upload=upload.id, number=part.number, checksum=lambda: None)
-                self._send("PUT", headers, {keys.OBJECT_CALL: put, **self._input(part)})
+                facts = {keys.OBJECT_CALL: put, keys.PART: (upload.id, part.number), **self._input(part)}
+                self._send("PUT", headers, facts)
             start += part.size_bytes
         parts = [UploadedPart(part.number, part.etag, part.size_bytes) for part in version.parts]
         segments, manifest = manifest_of(call, upload, parts, encrypted, is_authorized=True)

@@ -5,8 +5,11 @@ from collections import Counter
 import pytest
 
 from objstore.config.cluster import load_cluster
+from objstore.consistency import quota_claims
+from objstore.container.reporter import CountReporter
 from objstore.middleware.limits import upload_claim
 from objstore.middleware.limits.account_quotas import AccountQuotas
+from objstore.proxy.quota_claims import claim_quota
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.quota_claim import RESERVE
 from tests.integration.s3.test_segments_of_buckets import Films
@@ -20,8 +23,10 @@ SMALL, LARGE = 1000, 100_000
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes")) as nodes:
-        yield nodes
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(quota_claims, "create", quota_claims.QuotaClaims)  # Each start of a server has its own table.
+        with StorageNodes(tmp_path_factory.mktemp("nodes")) as nodes:
+            yield nodes
 
 
 @pytest.fixture(scope="module")
@@ -97,12 +102,62 @@ def test_the_quota_of_an_account(nodes):
     assert count == FITTING
 
 
-def test_the_next_server_takes_the_claims_of_one_that_fails(films, sites, nodes, monkeypatch):
+def test_the_other_servers_keep_the_claims_if_one_fails(films, sites, nodes, monkeypatch):
     films.set(x_container_meta_quota_count=str(FITTING + 1))
     films.put("first", b"")
     arbiter = next(node for _, node, method, *_ in reversed(nodes.seen) if method == RESERVE)
     monkeypatch.setattr(nodes, "refuses", lambda kind, node, _: (kind, node) == ("container", arbiter))
     assert stored_count(sites, lambda site, number: site.s3(OWNER, "PUT", f"/{films.name}/{number}")) == FITTING
+
+
+def restart(nodes, node):
+    nodes.cut(node, "container", restart=True)
+
+
+def test_a_claim_outlasts_the_restart_of_any_server(films, nodes, monkeypatch):
+    films.set(x_container_meta_quota_bytes=str(SMALL))
+    monkeypatch.setattr(upload_claim, "WAIT_S", 0.0)
+    proxy = nodes.proxy().app
+    for node in range(nodes.node_count):
+        claim = claim_quota(proxy._services, {}, "AUTH_main", films.name, SMALL)
+        restart(nodes, node)
+        reply = films("PUT", "/a", bytes(SMALL))
+        assert reply.status == 503 and b"Other uploads" in reply.body
+        claim.release(0)
+    films.put("a", bytes(SMALL))
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_uploads_count_while_the_counts_of_their_account_lack_them(nodes, monkeypatch, is_restarted):
+    def filtered():
+        app = nodes.proxy().app
+        return ProxyClient(app.at_the_edge(AccountQuotas(app, load_cluster(nodes.directory).policies)))
+
+    end, account, client = quota_claims.QuotaClaims.end, f"/v1/AUTH_late{is_restarted}", filtered()
+    monkeypatch.setattr(quota_claims.QuotaClaims, "end", lambda self, claim_id, _: end(self, claim_id, 0))
+    monkeypatch.setattr(CountReporter, "note", lambda *_: None)
+    assert [client.put(f"{account}/{name}").status for name in "ab"] == [201, 201]
+    assert nodes.proxy().post(account, {"x-account-meta-quota-bytes": str(FITTING * SMALL)}).status == 204
+    assert [client.put(f"{account}/a/{each}", body=bytes(SMALL)).status for each in range(FITTING)] == [201] * FITTING
+    if is_restarted:
+        for node in range(nodes.node_count):
+            restart(nodes, node)
+        client = filtered()
+    assert client.head(account).headers["x-account-bytes-used"] == "0"
+    assert [client.put(f"{account}/b/o", body=b"x").status for _ in range(2)] == [413, 413]
+    assert client.delete(f"{account}/a/0").status == 204
+    assert client.put(f"{account}/b/o", body=bytes(SMALL)).status == 201
+
+
+def test_an_account_with_room_is_counted_only_once_after_a_start(nodes):
+    proxy, account = nodes.proxy(), "/v1/AUTH_roomy"
+    client = ProxyClient(proxy.app.at_the_edge(AccountQuotas(proxy.app, load_cluster(nodes.directory).policies)))
+    assert client.put(f"{account}/a").status == 201
+    assert proxy.post(account, {"x-account-meta-quota-bytes": str(LARGE)}).status == 204
+    assert client.put(f"{account}/a/0", body=bytes(SMALL)).status == 201
+    before = len(nodes.asked("account", "GET"))
+    assert client.put(f"{account}/a/1", body=bytes(SMALL)).status == 201
+    assert len(nodes.asked("account", "GET")) == before
 
 
 @pytest.mark.parametrize("size", [SMALL, LARGE])

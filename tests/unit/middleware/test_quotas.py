@@ -26,14 +26,23 @@ def container(meta, bytes_used=90, object_count=9, **more):
 
 def account(meta=None, sysmeta=None, usage=None, policy=0):
     info = AccountInfo(204, 1, 9, 90, meta or {}, sysmeta or {}, policy_usage=usage or {})
-    return FixedInfos({"a": info}, {("a", "c"): ContainerInfo(204, policy_index=policy, write_acl="w")})
+    size, count = (sum(n for name, n in (usage or {}).items() if name.endswith(end)) for end in ("used", "count"))
+    own = ContainerInfo(204, count, size, policy, write_acl="w")
+    return FixedInfos({"a": info}, {("a", "c"): own, ("a", "rest"): ContainerInfo(204, 9 - count, 90 - size, 5)})
 
 
 def holding(stored):
     """An application that has the object, of so many bytes; None: there is none."""
     found = Response(404) if stored is None else Response(200, {"content-length": str(stored)})
-    done = Response(200, {}, b"inside")
-    return RecordingApp(lambda environ: found if environ["REQUEST_METHOD"] == "HEAD" else done)
+
+    def answer(environ):
+        if environ["REQUEST_METHOD"] == "GET":
+            is_first = (environ["PATH_INFO"], environ["QUERY_STRING"]) == (ACCOUNT, "format=json&marker=")
+            rows = b'[{"name": "c"}, {"name": "rest"}]' if is_first else b"[]"
+            return Response(200, {"content-type": "application/json"}, rows)
+        return found if environ["REQUEST_METHOD"] == "HEAD" else Response(200, {}, b"inside")
+
+    return RecordingApp(answer)
 
 
 def to_container(infos, method="PUT", path=OBJECT, stored=None, **options):

@@ -93,7 +93,7 @@ def _store_part(
     if kind is not None:
         payload.find(kind.algorithm)
     store = partial(ObjectService.put_part, upload=upload, number=number, checksum=lambda: payload.found)
-    facts = {keys.OBJECT_CALL: store, keys.UPLOAD_FOOTERS: _PartFooters(payload)}
+    facts = {keys.OBJECT_CALL: store, keys.PART: (upload, number), keys.UPLOAD_FOOTERS: _PartFooters(payload)}
     headers = {**_TYPE, environ_key(KEY): quoted(call.key), **headers}
     response = call.forward("PUT", headers=headers, has_body=True, facts=facts)
     if not response.is_success:

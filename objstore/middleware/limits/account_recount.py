@@ -1,0 +1,99 @@
+"""The usage of an account as its containers have it now. The account's own counts follow them with a delay."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from functools import partial
+from typing import NamedTuple
+from urllib.parse import urlencode
+
+from objstore.core.names import ClientPath, wsgi_of
+from objstore.core.quota import QuotaUnavailable, QuotaUsage
+from objstore.core.uploads import bucket_of
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
+from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
+from objstore.http.wsgi.subrequest import call
+from objstore.object_access.quota_usage import released_bytes
+from objstore.object_access.subrequests import internal_environ
+from objstore.runtime import green
+from objstore.runtime.concurrency.bounded_map import bounded_map
+
+_ACCOUNTS_MAX, _CONCURRENCY = 10_000, 8
+_UNAVAILABLE = "The account's quota could not be checked, because its containers could not be counted. Try again."
+
+
+class Recount(NamedTuple):
+    """The usage of each storage policy, by its index. It includes every write that ended before began_s."""
+
+    began_s: float
+    by_policy: dict[int, QuotaUsage]
+
+
+@dataclass(slots=True)
+class _Account:
+    latest: Recount | None = None
+    started_count: int = 0
+    turn: green.Semaphore = field(default_factory=lambda: green.Semaphore(1))
+    latest_number: int = 0
+
+
+class AccountRecounts:
+    """The recounts of one pipeline, whose inner part is `app`. Uploads that wait for the same account share one."""
+
+    def __init__(self, app: WSGIApp) -> None:
+        self._app = app
+        self._accounts: dict[str, _Account] = {}
+
+    def within(self, account: str, age_s: float) -> Recount | None:
+        """Returns a recount that has begun at most this long ago, if there is one."""
+        latest = self._accounts[account].latest if account in self._accounts else None
+        return latest if latest is not None and green.monotonic() - latest.began_s <= age_s else None
+
+    def fresh(self, environ: Environ, account: str) -> Recount:
+        """Returns a recount that begins after this call. Raises QuotaUnavailable."""
+        if account not in self._accounts and len(self._accounts) >= _ACCOUNTS_MAX:
+            del self._accounts[next(iter(self._accounts))]
+        known = self._accounts.setdefault(account, _Account())
+        too_early = known.started_count
+        with known.turn:
+            if known.latest is None or known.latest_number <= too_early:
+                known.started_count += 1
+                known.latest, known.latest_number = self._count(environ, account), known.started_count
+            return known.latest
+
+    def _count(self, environ: Environ, account: str) -> Recount:
+        recount, rows = Recount(green.monotonic(), {}), list(self._rows(environ, account))
+        for index, usage in bounded_map(_CONCURRENCY, partial(self._usage, environ, account), rows):
+            recount.by_policy[index] = recount.by_policy.get(index, QuotaUsage()) + usage
+        return recount
+
+    def _usage(self, environ: Environ, account: str, row: Row) -> tuple[int, QuotaUsage]:
+        """Returns the policy and the usage of a container. One that is damaged counts with its last report."""
+        infos: InfoService = environ[INFO]
+        info = infos.container(environ, account, row["name"], fresh=True)
+        if info.is_damaged or info.lacks_rows:
+            usage = QuotaUsage(row["bytes"], row["count"])
+        elif info.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            raise QuotaUnavailable(_UNAVAILABLE)
+        else:
+            usage = QuotaUsage(info.bytes_used, info.object_count)
+        if (bucket := bucket_of(row["name"])) is not None:  # Parts are no objects.
+            released = usage.size_bytes and released_bytes(self._app, environ, ClientPath("v1", account, bucket))
+            usage = QuotaUsage(max(0, usage.size_bytes - released))
+        return info.policy_index, usage
+
+    def _rows(self, environ: Environ, account: str) -> Iterator[Row]:
+        """Yields the rows of all containers, including the hidden ones."""
+        marker = ""
+        while True:
+            query = urlencode({"format": "json", "marker": marker}, errors="surrogateescape")
+            response = call(self._app, internal_environ(environ, "GET", wsgi_of(f"/v1/{account}"), query))
+            if not is_json_listing(response):
+                response.discard()
+                raise QuotaUnavailable(_UNAVAILABLE)
+            if not (rows := rows_of(response)):
+                return
+            yield from rows
+            marker = rows[-1]["name"]
