@@ -13,7 +13,7 @@ from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG, catalog_of
 
 SHARDED_STATES = ("sharding", "sharded")
-_BOOKKEEPING = frozenset({"objstore-creator", "objstore-posted"})
+_BOOKKEEPING = frozenset({"objstore-creator", "objstore-marks-segments", "objstore-posted"})
 """The system metadata that a bucket has without using any feature."""
 _EMPTY: Mapping[str, str] = {}
 _UNUSED: Mapping[str, int] = {}

@@ -17,6 +17,8 @@ import re
 SUFFIX = "_segments"
 HAS_FOREIGN_SEGMENTS = "objstore-foreign-segments"
 """The system metadata of a bucket that has had a manifest whose segments are not named after its key."""
+MARKS_SEGMENTS = "objstore-marks-segments"
+"""The system metadata of a bucket that release 0.7 or later has created, so that no such manifest lacks that mark."""
 _NAME_CHARACTERS = 256
 _conventional = re.compile(
     r"(.+?)/(?:objstore/[^/]+|(?:slo/[0-9.]+|[0-9]+\.[0-9]+)/[0-9]+/[0-9]+)/[0-9]{8}", re.DOTALL

@@ -43,11 +43,13 @@ from objstore.object_access.segment_users import SearchIncomplete, SegmentUse, S
 
 DELETED_WITH = "objstore.deleted_with"
 """The environ key of the bucket and the key of the manifest with which a segment is deleted, as its last version."""
+ON_OTHER_CONTENT = "objstore.on_other_content"
+"""The environ key of the response that replaces a 422, because the guard has added the PUT's ETag."""
 _REFERENCES = ("HTTP_X_OBJECT_MANIFEST", "HTTP_X_SYMLINK_TARGET", "HTTP_X_STATIC_LARGE_OBJECT")
 _UPLOADER = "x-object-sysmeta-objstore-uploader"
 """A digest of the names of the client that has stored a segment whose name does not state its key."""
 _JOINED_MAX = 10_000
-_UNSEARCHABLE = "The name of this segment does not reveal its objects, and the bucket is too large to search for them."
+_UNSEARCHABLE = "The bucket is too large to search for the objects that need this segment."
 _UNATTRIBUTED = "No object needs this segment, so it may be that of a key which a policy denies to you."
 _NONCURRENT = "A policy denies you the earlier version that one of these segments belongs to."
 
@@ -163,13 +165,21 @@ class _Segments:
                     raise _refusal(f"{subject} keeps a dynamic large object that this segment would change.")
             return
         leaving = environ.get(DELETED_WITH)
-        if all(leaving == (self.bucket.container, use.key) for use in self._uses([self._name])):
+        uses = self.users.uses(self.store, self.bucket, self.info, [self._name], is_removal=True)
+        if all(leaving == (self.bucket.container, use.key) for use in uses):
             return
         is_plain = not (changes_kind or request.is_s3 or request.version_id or ENCRYPTION_KEY in environ)
         etag = stored.get("etag", "").strip('"')
-        if request.method == "PUT" and is_plain and environ.setdefault("HTTP_ETAG", etag).strip('"') == etag:
-            return  # Clients upload the segments of an unchanged file again. The ETag excludes other content.
-        raise _refusal(f"{subject} keeps this segment while a version needs it.")
+        if request.method != "PUT" or not is_plain:
+            raise _refusal(f"{subject} keeps this segment while a version needs it.")
+        # Clients upload the segments of an unchanged file again. The ETag excludes other content.
+        changed = _refusal(
+            f"{subject} keeps this segment while a version needs it, so it cannot be replaced with other content."
+        )
+        if "HTTP_ETAG" not in environ:
+            environ["HTTP_ETAG"], environ[ON_OTHER_CONTENT] = etag, changed.response
+        elif environ["HTTP_ETAG"].strip('"') != etag:
+            raise changed
 
     @property
     def _name(self) -> str:

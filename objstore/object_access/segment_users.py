@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing
 from functools import partial
-from itertools import batched, islice
+from itertools import islice
 from typing import NamedTuple
 from urllib.parse import unquote
 
@@ -18,7 +18,14 @@ from objstore.core.info import ContainerInfo
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import RESERVED, ClientPath, text_of
 from objstore.core.row_etag import split
-from objstore.core.segment_names import HAS_FOREIGN_SEGMENTS, SUFFIX, keys_before, possible_keys, stated_key
+from objstore.core.segment_names import (
+    HAS_FOREIGN_SEGMENTS,
+    MARKS_SEGMENTS,
+    SUFFIX,
+    keys_before,
+    possible_keys,
+    stated_key,
+)
 from objstore.core.version_names import is_deleted, parse_version_name, versions_container
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_access.bound import BoundStore
@@ -26,8 +33,6 @@ from objstore.runtime.concurrency.bounded_map import bounded_map
 
 ROWS_MAX, MANIFESTS_MAX, EMPTY_MAX = 100_000, 1000, 10_000
 """The limits of a search of the whole bucket."""
-_UNMARKED_SHARE = 10
-"""Releases before 0.7 did not mark a bucket for a copied manifest, so every search covers this share of the limits."""
 _CACHED_MAX, _CACHED_PREFIXES_MAX = 128, 2 * EMPTY_MAX
 _MANIFEST_BYTES_MAX = 64 << 20
 _NESTING_MAX = 10
@@ -43,6 +48,14 @@ class SegmentUse(NamedTuple):
 
     key: str
     names: frozenset[str]
+
+
+class LargeObject(NamedTuple):
+    """An object or a version, with /container/object for each of its segments or with /container/prefix."""
+
+    key: str
+    segments: frozenset[str]
+    prefix: str
 
 
 class _Stored(NamedTuple):
@@ -78,14 +91,33 @@ class SegmentUsers:
         self._prefixes: dict[tuple[ClientPath, str], str] = {}
 
     def uses(
-        self, store: BoundStore, bucket: ClientPath, info: ContainerInfo, names: Collection[str]
+        self,
+        store: BoundStore,
+        bucket: ClientPath,
+        info: ContainerInfo,
+        names: Collection[str],
+        *,
+        is_removal: bool = False,
     ) -> Iterator[SegmentUse]:
-        """Yields the uses by all objects and versions, possibly several times. Raises SearchIncomplete too."""
+        """Yields the uses by all objects and versions, possibly several times. Raises SearchIncomplete too.
+
+        is_removal: Also finds the manifests that a release before 0.7 has copied to another key without a mark. Other
+        requests need not, because the Denies of the key that a segment's name states decide who may read it.
+        """
         for key in dict.fromkeys(key for name in names for key in (*possible_keys(name), *keys_before(name))):
             yield from self._uses_among(store, _stored(store, bucket, info, key), names)
         # A manifest can be copied to another key, or can list segments of any name.
-        is_complete = bool(info.sysmeta.get(HAS_FOREIGN_SEGMENTS)) or not all(map(stated_key, names))
-        yield from self._uses_among(store, _references(_stored(store, bucket, info, ""), is_complete), names)
+        may_be_foreign = info.sysmeta.get(HAS_FOREIGN_SEGMENTS) or (is_removal and MARKS_SEGMENTS not in info.sysmeta)
+        if may_be_foreign or not all(map(stated_key, names)):
+            yield from self._uses_among(store, _references(_stored(store, bucket, info, "")), names)
+
+    def large_objects(self, store: BoundStore, bucket: ClientPath, info: ContainerInfo) -> Iterator[LargeObject]:
+        """Yields those of all keys. Raises SearchIncomplete too."""
+        for each in self._with_prefixes(store, _references(_stored(store, bucket, info, ""))):
+            if each.is_manifest:
+                yield LargeObject(each.key, self._segments(store, each), "")
+            elif prefix := self._prefix(store, each):
+                yield LargeObject(each.key, frozenset(), prefix)
 
     def needed_now(self, store: BoundStore, bucket: ClientPath, key: str, names: Collection[str]) -> frozenset[str]:
         """Returns the names that the current object of a key needs."""
@@ -99,12 +131,16 @@ class SegmentUsers:
         return any(self._uses_among(store, (each for each in stored if each.may_be_dynamic), [name]))
 
     def _uses_among(self, store: BoundStore, stored: Iterable[_Stored], names: Collection[str]) -> Iterator[SegmentUse]:
-        for batch in batched(stored, _BATCH_ROWS, strict=False):
+        for each in self._with_prefixes(store, stored):
+            if needed := self._needed(store, each, names):
+                yield SegmentUse(each.key, needed)
+
+    def _with_prefixes(self, store: BoundStore, stored: Iterable[_Stored]) -> Iterator[_Stored]:
+        """Reads the prefixes ahead, several at a time."""
+        for batch in _batches(stored):
             unknown = [each for each in batch if each.may_be_dynamic and _version(each) not in self._prefixes]
             bounded_map(_CONCURRENCY, partial(self._prefix, store), unknown)
-            for each in batch:
-                if needed := self._needed(store, each, names):
-                    yield SegmentUse(each.key, needed)
+            yield from batch
 
     def _needed(self, store: BoundStore, stored: _Stored, names: Collection[str]) -> frozenset[str]:
         root = f"/{visible_container(stored.name.container or '')}{SUFFIX}/"
@@ -135,21 +171,34 @@ class SegmentUsers:
         return found
 
 
+def _batches(stored: Iterable[_Stored]) -> Iterator[list[_Stored]]:
+    """Raises SearchIncomplete only after it has yielded everything before the limit."""
+    batch: list[_Stored] = []
+    try:
+        for each in stored:
+            batch.append(each)
+            if len(batch) == _BATCH_ROWS:
+                yield batch
+                batch = []
+    except SearchIncomplete:
+        yield batch
+        raise
+    yield batch
+
+
 def _version(stored: _Stored) -> tuple[ClientPath, str]:
     """A POST, which can set X-Object-Manifest, also changes the time in the row."""
     return stored.name, stored.row["last_modified"]
 
 
-def _references(everything: Iterator[_Stored], is_complete: bool) -> Iterator[_Stored]:
-    """Yields the possible manifests within the limits. Raises SearchIncomplete there if all of them are needed."""
-    share, manifest_count, empty_count = 1 if is_complete else _UNMARKED_SHARE, 0, 0
+def _references(everything: Iterator[_Stored]) -> Iterator[_Stored]:
+    """Yields the possible manifests. Raises SearchIncomplete at the limits."""
+    manifest_count = empty_count = 0
     for row_count, each in enumerate(everything, 1):
-        is_manifest, is_empty = each.is_manifest, is_complete and each.looks_dynamic
+        is_manifest, is_empty = each.is_manifest, each.looks_dynamic
         manifest_count, empty_count = manifest_count + is_manifest, empty_count + is_empty
-        if row_count * share > ROWS_MAX or manifest_count * share > MANIFESTS_MAX or empty_count > EMPTY_MAX:
-            if is_complete:
-                raise SearchIncomplete
-            return
+        if row_count > ROWS_MAX or manifest_count > MANIFESTS_MAX or empty_count > EMPTY_MAX:
+            raise SearchIncomplete
         if is_manifest or is_empty:
             yield each
 

@@ -119,7 +119,10 @@ class ObjectService:
     def post(self, request: ObjectRequest) -> SubResponse:
         if request.is_s3 or not request.info.has_entries:
             return self._post(request)
-        return responding(partial(replace_metadata, self._post, self.put), self.store, request)
+        try:
+            return replace_metadata(self._post, self.put, self.store, request)
+        except OperationRefused as refused:
+            return request.respond(refused.response)
 
     def _post(self, request: ObjectRequest) -> SubResponse:
         return self._run(request, locks.post, format_of(request.info).post, _without_versions)

@@ -54,7 +54,7 @@ def claim_quota(services: Services, environ: Environ, account: str, container: s
 
 def _responses(
     services: Services, nodes: Sequence[ReplicaLocation], request: BackendRequest
-) -> list[tuple[ReplicaLocation, Mapping[str, str]]]:
+) -> Sequence[tuple[ReplicaLocation, Mapping[str, str]]]:
     """Sends a request to all nodes at once, and returns the headers of the successful responses."""
     exchanges, found = [services.caller.start(node, request) for node in nodes], []
     deadline_s = green.monotonic() + _TIMEOUT_S

@@ -39,6 +39,7 @@ from objstore.object_access.pins import OF_OBJECT, has_lost, if_pins_are, stored
 from objstore.object_access.request import is_enabled
 from objstore.object_access.store import Applied
 from objstore.object_access.terms import WriteTerms
+from objstore.object_access.unkept_segments import protection_problem
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import container_info
@@ -139,6 +140,8 @@ class BucketSnapshots:
         if not is_enabled(info):
             raise SnapshotRefused("InvalidBucketState", "Snapshots need versioning. Enable versioning first.")
         self._store.check_snapshot_support(info.policy_index)
+        if problem := protection_problem(self._store, self._bucket):
+            raise SnapshotRefused("InvalidBucketState", problem)
         if not self._store.info(self._hidden).exists:
             self._send("PUT", self._hidden, {POLICY_INDEX: str(info.policy_index)})
 

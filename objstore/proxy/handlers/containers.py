@@ -15,6 +15,7 @@ from objstore.core.errors import BadRequest, Damaged
 from objstore.core.http.headers import environ_key, title
 from objstore.core.names import RESERVED, ClientPath, quoted, text_of, wsgi_of
 from objstore.core.policy import Policy
+from objstore.core.segment_names import MARKS_SEGMENTS
 from objstore.core.uploads import bucket_of
 from objstore.core.usage import CREATOR_SYSMETA
 from objstore.http.status import HTTPStatus, is_success
@@ -139,6 +140,7 @@ class ContainerHandlers:
             if info.was_deleted and self._deletions.has_late_objects(request, account, container):
                 return retry_needed("Interrupted uploads to the deleted bucket are being removed. Try again later.")
             headers.append((title(CREATOR_SYSMETA), quoted(user)))  # The stored bytes count as this user's.
+            headers.append((title(f"x-container-sysmeta-{MARKS_SEGMENTS}"), "true"))
         return self._put(request, account, container, headers, is_unused=info.is_unused)
 
     def _has_other_policy(self, environ: Environ, account: str, container: str, policy: Policy) -> bool:

@@ -4,6 +4,7 @@ import hashlib
 import hmac
 import json
 import time
+from unittest.mock import patch
 
 import pytest
 
@@ -104,7 +105,7 @@ def test_a_deny_of_deleting_versions_keeps_their_segments(films):
     films.set_versioning("Enabled")
     first, _ = films.store("a")
     films.rule(deny("s3:DeleteObjectVersion", arn(films, "*")))
-    assert films.ask("DELETE", first).status == 403 and films.ask("PUT", first, b"xy").status == 422
+    assert films.ask("DELETE", first).status == 403 and films.ask("PUT", first, b"xy").status == 403
     films.store("b")
     assert films("GET", "/a").body == b"abcd"
 
@@ -160,6 +161,11 @@ def with_trash(films):
     films.set(x_versions_trash_days="7")
 
 
+def unsearched():
+    """A bucket gets its protection whatever its large objects are, as it did in release 0.6."""
+    return patch.object(segment_users, "ROWS_MAX", 0)
+
+
 def with_snapshot(films):
     films.set_versioning("Enabled")
     films.snapshot()
@@ -181,7 +187,8 @@ def test_no_request_takes_a_segment_from_a_kept_version(films, site, protect, na
             films.ask("POST", first, x_object_manifest=f"{films.name}/none"),
         ]
         assert [each.status for each in refused] == [403] * 6 and b"keeps this segment" in refused[1].body
-    assert [films.ask("PUT", first, body).status for body in (b"xy", b"ab")] == [422, 201]
+    changed, same = (films.ask("PUT", first, body) for body in (b"xy", b"ab"))
+    assert (changed.status, same.status) == (403, 201) and b"with other content" in changed.body
     assert films("GET", "/a?versionId=null").body == b"abcd"
     assert films.ask("PUT", unused := f"{films.segments}/{names.format('a', 5, 1)}", b"x").status == 201
     assert films.ask("DELETE", unused).status == 204
@@ -215,7 +222,8 @@ def test_a_dynamic_manifest_protects_segments_of_any_name(films):
     used, unused = f"{films.segments}/abc/x", f"{films.segments}/abd/x"
     assert [films.ask("PUT", path, b"ab").status for path in (used, unused)] == [201, 201]
     assert films.swift("PUT", "video", x_object_manifest=f"{films.segments[1:]}/abc/").status == 201
-    with_trash(films)
+    with unsearched():
+        with_trash(films)
     assert [films.ask("DELETE", path).status for path in (used, unused)] == [403, 204]
     films.rule(deny("s3:GetObject", arn(films, "video")))
     assert films.ask("GET", used).status == 403
@@ -257,7 +265,8 @@ def test_an_unprotected_dynamic_object_that_has_grown_is_not_read_as_an_earlier_
     films.set_versioning("Enabled")
     assert store_dynamic(films, "d", prefix := f"{films.segments}/elsewhere/").status == 201
     at = f"at={time.time():.5f}"
-    films.snapshot()
+    with unsearched():
+        films.snapshot()
     assert films.swift("GET", "d", at).body == films("GET", "/d", at="s").body == b"ab"
     assert films.ask("PUT", f"{prefix}2", b"cd").status == 201
     assert (films.swift("GET", "d").body, films.swift("GET", "d", at).status) == (b"abcd", 409)
@@ -273,7 +282,8 @@ def test_a_protected_bucket_refuses_segments_that_it_could_not_keep(films, site)
     body = json.dumps([{"path": outside[0]}]).encode()
     assert films.ask("PUT", nested := f"{films.segments}/a/1", body, "multipart-manifest=put").status == 201
     assert films.join("a", outside).status == store_dynamic(films, "old", f"/{films.name}/parts/").status == 201
-    with_trash(films)
+    with unsearched():
+        with_trash(films)
     refused = [
         *(films.join("a", paths) for paths in (outside, [link], [nested])),
         store_dynamic(films, "d", f"/{films.name}/d/"),
@@ -293,7 +303,8 @@ def test_a_protected_bucket_whose_name_is_too_long_for_segments_refuses_them(fil
     films.name, films.segments = films.name.ljust(250, "x"), f"/{films.name.ljust(247, 'x')}_segments"
     assert films.ask("PUT", f"/{films.name}").status == films.ask("PUT", films.segments).status == 201
     paths = films.store("a")
-    with_trash(films)
+    with unsearched():
+        with_trash(films)
     assert films.join("a", paths).status == 409
 
 
@@ -306,6 +317,55 @@ def test_a_copied_manifest_keeps_its_segments_in_a_bucket_that_is_too_large_to_s
     assert films("DELETE", "/b?versionId=null").status == films.ask("DELETE", unused[0]).status == 204
     assert films.join("renamed", paths).status == 201 and films("DELETE", "/a?versionId=null").status == 204
     assert films.ask("DELETE", paths[0]).status == 403 and films("GET", "/renamed").body == b"abcd"
+
+
+def test_a_manifest_that_an_earlier_release_has_copied_keeps_its_segments(films, site, monkeypatch):
+    paths, unused = films.store("a"), films.store("b")
+    for key in "cdefghijklm":
+        films.put(key, b"x")
+    assert films.join("renamed", paths).status == 201
+    marks = {f"x-container-sysmeta-{name}": "" for name in ("objstore-foreign-segments", "objstore-marks-segments")}
+    assert site.system.post(f"/v1/AUTH_main/{films.name}", marks).status == 204
+    assert [films("DELETE", f"/{key}").status for key in "ab"] == [204, 204]
+    with_trash(films)
+    for rows_max, why in ((10, b"too large to search"), (30, b"keeps this segment")):
+        monkeypatch.setattr(segment_users, "ROWS_MAX", rows_max)
+        reply = films.ask("DELETE", paths[0])
+        assert reply.status == 403 and why in reply.body
+    assert films.ask("DELETE", unused[0]).status == 204 and films("GET", "/renamed").body == b"abcd"
+
+
+def with_expiring_segment(films):
+    assert films.ask("POST", films.store("old")[1], x_delete_after="1000").status == 202
+
+
+def with_expiring_dynamic_segment(films):
+    assert store_dynamic(films, "old", f"{films.segments}/old/").status == 201
+    assert films.ask("POST", f"{films.segments}/old/1", x_delete_after="1000").status == 202
+
+
+@pytest.mark.parametrize(
+    "store",
+    [
+        lambda films: films.join("old", Films(films.site).store("a")),
+        lambda films: store_dynamic(films, "old", f"/{films.name}/parts/"),
+        with_expiring_segment,
+        with_expiring_dynamic_segment,
+    ],
+    ids=["elsewhere", "dynamic elsewhere", "expiring", "dynamic expiring"],
+)
+def test_a_bucket_gets_no_protection_that_would_miss_a_large_object(films, store):
+    films.store("kept")
+    store(films)
+    films.set_versioning("Enabled")
+    for reply in (
+        films.ask("POST", f"/{films.name}", x_versions_trash_days="7"),
+        films("PUT", "?snapshots&name=s"),
+        films("PUT", "?snapshot-schedule&every=3600&keep=2"),
+    ):
+        assert reply.status == 409 and b"large object old" in reply.body, reply.body
+    assert films("DELETE", "/old?versionId=null").status == 204
+    with_trash(films)
 
 
 def test_empty_objects_are_no_manifests_to_the_search_and_are_read_once(films, monkeypatch):

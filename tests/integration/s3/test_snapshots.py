@@ -5,7 +5,9 @@ import random
 import time
 from base64 import b64encode
 from contextlib import closing
+from email.utils import parsedate_to_datetime
 from hashlib import md5
+from types import SimpleNamespace
 from urllib.parse import quote, urlencode
 
 import pytest
@@ -17,7 +19,7 @@ from objstore.core.snapshots import alias_of, snapshots_container
 from objstore.core.undo import AT, CHANGES, SNAPSHOT
 from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.http.wsgi.internal_client import InternalClient
-from objstore.object_layer import page_reads
+from objstore.object_layer import metadata_changes, page_reads
 from objstore.object_layer.snapshots import reads
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.bounded_map import bounded_map
@@ -32,7 +34,7 @@ from tests.support.moves import MoveWorld
 from tests.support.object_filters import FilteredClient
 from tests.support.object_lock import NodesWithClocks
 from tests.support.s3_site import Reply
-from tests.support.storage_nodes import FILES, PACKED, StorageNodes
+from tests.support.storage_nodes import FILES, PACKED, StorageNodes, eventually
 
 ACCOUNT = "/v1/AUTH_main"
 FORMATS = [pytest.param(4, id="swift"), pytest.param(5, id="native")]
@@ -296,6 +298,47 @@ def test_a_swift_post_adds_no_version_if_its_condition_fails_or_a_quota_applies(
 
     assert site.swift(OWNER, "POST", f"/{bucket.name}", x_remove_container_meta_quota_bytes="x").status == 204
     assert bucket.swift("POST", "k", if_match=md5(b"body").hexdigest()).status == 202
+
+
+@pytest.mark.parametrize("meanwhile", ["nothing", "POST", "PUT"])
+def test_a_swift_post_that_has_added_a_version_does_not_fail_its_condition(native, bucket, monkeypatch, meanwhile):
+    def restore_and_be_overtaken(*arguments):
+        restored = restore(*arguments)
+        monkeypatch.undo()
+        assert meanwhile == "nothing" or bucket.swift(meanwhile, "k", x_object_meta_a="other").status < 300
+        return restored
+
+    bucket.put("k", b"body")
+    bucket.snapshot()
+    since, restore = bucket.swift("HEAD", "k").headers["last-modified"], metadata_changes._restore
+    eventually(lambda: time.time() > parsedate_to_datetime(since).timestamp() + 1, "that second has ended")
+    monkeypatch.setattr(metadata_changes, "_restore", restore_and_be_overtaken)
+    status = bucket.swift("POST", "k", if_unmodified_since=since, x_object_meta_a="own").status
+    found = status, bucket.swift("HEAD", "k").headers.get("x-object-meta-a")
+    assert found == ((202, "own") if meanwhile == "nothing" else (503, "other"))
+
+
+def test_concurrent_swift_posts_add_one_version(native, bucket, monkeypatch):
+    def be_overtaken(*arguments):
+        monkeypatch.undo()
+        assert bucket.swift("POST", "k", x_object_meta_a="first").status == 202
+        return of(*arguments)
+
+    bucket.put("k", b"body")
+    bucket.snapshot()
+    of = metadata_changes.KeyEntries.of
+    monkeypatch.setattr(metadata_changes, "KeyEntries", SimpleNamespace(of=be_overtaken))
+    assert bucket.swift("POST", "k", x_object_meta_a="second").status == 202
+    assert bucket.swift("HEAD", "k").headers["x-object-meta-a"] == "second"
+    assert len(bucket("GET", "?versions").texts("VersionId")) == 2
+
+
+@pytest.mark.parametrize("headers", [{"x_object_meta_a": "x" * 1000}, {"x_delete_at": "1"}, {"x_delete_after": "x"}])
+def test_an_invalid_swift_post_adds_no_version(native, bucket, headers):
+    bucket.put("k", b"body")
+    bucket.snapshot()
+    assert bucket.swift("POST", "k", **headers).status == 400
+    assert len(bucket("GET", "?versions").texts("VersionId")) == 1
 
 
 def test_with_object_lock_a_swift_post_cannot_change_a_version_of_a_snapshot(native, bucket):

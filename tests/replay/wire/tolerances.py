@@ -48,6 +48,7 @@ CLOCK_HEADERS: Mapping[str, frozenset[str]] = {
 # Request headers that are not compared between our proxy or servers and the recorded ones.
 FREE_REQUEST_HEADERS: Mapping[str, str] = {
     "x-container-sysmeta-objstore-creator": "records whose usage a container is; the reference stores it unread",
+    "x-container-sysmeta-objstore-marks-segments": "spares a search for manifests; the reference stores it unread",
     "x-object-sysmeta-objstore-nonce": "tells two equal versions with one id apart; the reference stores it unread",
     "x-object-sysmeta-reference-authors": "who has stored a symlink; the reference stores it unread",
     "x-object-transient-sysmeta-s3-reference-reads-authors": "the same for a dynamic manifest",

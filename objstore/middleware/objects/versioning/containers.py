@@ -33,10 +33,12 @@ from objstore.http.wsgi.response import Response, bad_request, page, plain, resp
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from objstore.middleware.objects.versioning.trash import STORED_HEADER, TRASH_KEY, convert_trash, trash_of
+from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused
 from objstore.object_access.quota_usage import hidden_bytes
 from objstore.object_access.request import ObjectRequest, info_of, is_enabled
 from objstore.object_access.subrequests import internal_environ
+from objstore.object_access.unkept_segments import protection_problem
 from objstore.object_layer.legacy import (
     HISTORY,
     STACK,
@@ -93,6 +95,7 @@ class ContainerVersions:
                 if (denied := denial(Request(environ))) is not None:
                     raise OperationRefused(denied)
                 requested = convert_trash(environ, info, requested, self._clock.now().seconds)
+                self._check_new_trash(environ, path)
             if requested is None:
                 return self._app(environ, start_response)
             return self._switch(environ, start_response, path, info, is_on=is_true(requested))
@@ -100,6 +103,13 @@ class ContainerVersions:
             return refused.response(environ, start_response)
         except LockRefused as error:
             return lock_refusal(error)(environ, start_response)
+
+    def _check_new_trash(self, environ: Environ, path: ClientPath) -> None:
+        """Raises LockRefused if the request turns on a trash that could not keep an object, or OperationRefused."""
+        trash = trash_of({TRASH_SYSMETA: environ.get(environ_key(STORED_HEADER), "")})
+        if trash is not None and trash.is_on:
+            if problem := protection_problem(BoundStore(self._objects.store, environ), path):
+                raise LockRefused("InvalidBucketState", problem)
 
     def _lock(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo

@@ -36,6 +36,7 @@ from objstore.middleware.objects.versioning.settings import VersionedWritesSetti
 from objstore.object_access.errors import OperationRefused
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.request_events import has_long_body
+from objstore.object_access.segment_guard import ON_OTHER_CONTENT
 from objstore.object_access.unversioned_writes import note_versioning
 from objstore.object_layer.service import ObjectCall, ObjectService
 from objstore.runtime.clock import Clock, SystemClock
@@ -89,6 +90,25 @@ class VersionedWrites:
                 self._objects.guard_segment(ObjectRequest.of(environ, path, info))
             except OperationRefused as refused:
                 return refused.response(environ, start_response)
+            if (on_mismatch := environ.pop(ON_OTHER_CONTENT, None)) is not None:
+                response = call(partial(self._object, path, info, operation, requested), environ)
+                if response.status == HTTPStatus.UNPROCESSABLE_ENTITY:
+                    response.discard()
+                    response = call(on_mismatch, environ)
+                start_response(response.status_line, response.header_list)
+                return response.body
+        return self._object(path, info, operation, requested, environ, start_response)
+
+    def _object(
+        self,
+        path: ClientPath,
+        info: ContainerInfo,
+        operation: ObjectCall,
+        requested: ObjectCall | None,
+        environ: Environ,
+        start_response: StartResponse,
+    ) -> Iterable[bytes]:
+        method = environ["REQUEST_METHOD"]
         if requested is None and info.is_plain and not environ.get("QUERY_STRING"):
             if method in ("GET", "HEAD") or not has_long_body(ObjectRequest(environ, path, info)):
                 return self._app(environ, start_response)  # The service would only forward the request.

@@ -1,0 +1,65 @@
+"""Looks for large objects that a bucket's trash and snapshots could not keep, before it gets its first protection.
+
+From then on, segment_guard.py and middleware/objects/segment_placement.py refuse new ones. The search has the limits of
+segment_users.py, and what lies beyond them does not keep the rest of the bucket from being protected.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from itertools import islice
+from urllib.parse import unquote
+
+from objstore.core.names import ClientPath, quoted
+from objstore.core.segment_names import SUFFIX
+from objstore.object_access.bound import BoundStore
+from objstore.object_access.segment_guard import is_protected
+from objstore.object_access.segment_users import LargeObject, SearchIncomplete, SegmentUsers
+from objstore.runtime.concurrency.bounded_map import bounded_map
+
+_READS_MAX, _CONCURRENCY = 10_000, 8
+"""After this many segments, only the first one of each object is read. Clients give all of them the same expiry."""
+
+
+def protection_problem(store: BoundStore, bucket: ClientPath) -> str:
+    """Returns why a bucket without a trash or snapshots cannot get them, or "". Raises StoreUnavailable."""
+    info, own = store.info(bucket), bucket._replace(container=f"{bucket.container}{SUFFIX}", obj=None)
+    if not info.exists or is_protected(info):
+        return ""
+    reads_left = _READS_MAX
+    with suppress(SearchIncomplete):
+        for large in SegmentUsers().large_objects(store, bucket, info):
+            if not (why := _misplacement(large, f"/{own.container}/")):
+                names = _names(store, own, large, max(reads_left, 1))
+                reads_left, why = reads_left - len(names), _segment_problem(store, own, names)
+            if why:
+                return (
+                    f"A trash or a snapshot could not keep the large object {quoted(large.key)}, because {why}. "
+                    "Upload it again as a multipart object, and delete its earlier versions."
+                )
+    return ""
+
+
+def _misplacement(large: LargeObject, root: str) -> str:
+    if large.prefix and not large.prefix.startswith(place := f"{root}{large.key}/"):
+        return f"its prefix does not begin with {quoted(place[1:])}"
+    if not all(path.startswith(root) for path in large.segments):
+        return f"it has segments outside {quoted(root[1:-1])}"
+    return ""
+
+
+def _names(store: BoundStore, own: ClientPath, large: LargeObject, most: int) -> list[str]:
+    root = f"/{own.container}/"
+    if large.prefix:
+        return [row["name"] for row in islice(store.rows(own, large.prefix.removeprefix(root)), most)]
+    return [path.removeprefix(root) for path in sorted(large.segments)[:most]]
+
+
+def _segment_problem(store: BoundStore, own: ClientPath, names: list[str]) -> str:
+    states = bounded_map(_CONCURRENCY, lambda name: store.head(own._replace(obj=name)), names)
+    for name, state in zip(names, states, strict=True):
+        if state.is_there and "x-delete-at" in state.headers:
+            return f"its segment {quoted(name)} has an expiry"
+        if (target := state.headers.get("x-symlink-target")) and not unquote(target).startswith(f"{own.container}/"):
+            return f"its segment {quoted(name)} is a symlink to another container"
+    return ""
