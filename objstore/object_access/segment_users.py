@@ -50,7 +50,7 @@ class SegmentUse(NamedTuple):
     names: frozenset[str]
 
 
-class LargeObject(NamedTuple):
+class FoundManifest(NamedTuple):
     """An object or a version, with /container/object for each of its segments or with /container/prefix."""
 
     key: str
@@ -111,13 +111,13 @@ class SegmentUsers:
         if may_be_foreign or not all(map(stated_key, names)):
             yield from self._uses_among(store, _references(_stored(store, bucket, info, "")), names)
 
-    def large_objects(self, store: BoundStore, bucket: ClientPath, info: ContainerInfo) -> Iterator[LargeObject]:
+    def large_objects(self, store: BoundStore, bucket: ClientPath, info: ContainerInfo) -> Iterator[FoundManifest]:
         """Yields those of all keys. Raises SearchIncomplete too."""
         for each in self._with_prefixes(store, _references(_stored(store, bucket, info, ""))):
             if each.is_manifest:
-                yield LargeObject(each.key, self._segments(store, each), "")
+                yield FoundManifest(each.key, self._segments(store, each), "")
             elif prefix := self._prefix(store, each):
-                yield LargeObject(each.key, frozenset(), prefix)
+                yield FoundManifest(each.key, frozenset(), prefix)
 
     def needed_now(self, store: BoundStore, bucket: ClientPath, key: str, names: Collection[str]) -> frozenset[str]:
         """Returns the names that the current object of a key needs."""

@@ -14,7 +14,7 @@ from objstore.core.names import ClientPath, quoted
 from objstore.core.segment_names import SUFFIX
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.segment_guard import is_protected
-from objstore.object_access.segment_users import LargeObject, SearchIncomplete, SegmentUsers
+from objstore.object_access.segment_users import FoundManifest, SearchIncomplete, SegmentUsers
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _READS_MAX, _CONCURRENCY = 10_000, 8
@@ -40,7 +40,7 @@ def protection_problem(store: BoundStore, bucket: ClientPath) -> str:
     return ""
 
 
-def _misplacement(large: LargeObject, root: str) -> str:
+def _misplacement(large: FoundManifest, root: str) -> str:
     if large.prefix and not large.prefix.startswith(place := f"{root}{large.key}/"):
         return f"its prefix does not begin with {quoted(place[1:])}"
     if not all(path.startswith(root) for path in large.segments):
@@ -48,7 +48,7 @@ def _misplacement(large: LargeObject, root: str) -> str:
     return ""
 
 
-def _names(store: BoundStore, own: ClientPath, large: LargeObject, most: int) -> list[str]:
+def _names(store: BoundStore, own: ClientPath, large: FoundManifest, most: int) -> list[str]:
     root = f"/{own.container}/"
     if large.prefix:
         return [row["name"] for row in islice(store.rows(own, large.prefix.removeprefix(root)), most)]
