@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
@@ -19,6 +18,7 @@ from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.polling import polls
 
 THIS_MACHINE = "this machine"
 POLL_S = 0.25
@@ -67,8 +67,7 @@ class ClusterMachines:
 
     def settled(self, before: Mapping[str, EngineState] | None = None) -> ClusterEngines:
         """Waits until all processes are ready, and those of `before` have ended. Refuses a stopped node at once."""
-        deadline = time.monotonic() + RELOAD_S
-        while True:
+        for _ in polls(RELOAD_S, POLL_S):
             found = self.read()
             waiting = found.obstacles
             for name, state in found.states.items():
@@ -77,9 +76,9 @@ class ClusterMachines:
             if not waiting:
                 return found
             is_reloading = before or not (found.problems or any(state.is_stopped for state in found.states.values()))
-            if not is_reloading or time.monotonic() > deadline:
-                refuse(waiting)
-            time.sleep(POLL_S)
+            if not is_reloading:
+                break
+        refuse(waiting)
 
     def send(self, request_for: Callable[[str], MachineRequest | None]) -> ClusterEngines:
         """Sends each current member the request for its name, unless that is None. The requests run at once."""

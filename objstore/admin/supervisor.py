@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.core.errors import DomainError
+from objstore.runtime.polling import polls
 from objstore.runtime.process import control
 
 _RELOAD_S, _POLL_S = 60.0, 0.1
@@ -54,12 +54,11 @@ def reload_and_wait(
 
 def _status_when(directory: ClusterDirectory, is_awaited: Callable[[control.Message], bool]) -> control.Message:
     """Returns the first status that is awaited, or the last one before the deadline. Raises NotRunning."""
-    give_up_s = time.monotonic() + _RELOAD_S
-    while True:
+    for _ in polls(_RELOAD_S, _POLL_S):
         status = control.send_command(directory.run, {"do": "status"}, _RELOAD_S)
-        if is_awaited(status) or time.monotonic() > give_up_s:
-            return status
-        time.sleep(_POLL_S)
+        if is_awaited(status):
+            break
+    return status
 
 
 def _serving(status: control.Message) -> set[int]:

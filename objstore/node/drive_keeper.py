@@ -57,6 +57,7 @@ from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.secret_modes import close_drive
+from objstore.runtime.polling import polls
 from objstore.runtime.process import expendable, lock
 from objstore.runtime.process.worker import Program, Worker
 
@@ -157,8 +158,8 @@ def copy_change(directory: ClusterDirectory) -> tuple[bool, list[str]]:
 
 
 def _copy_patiently(directory: ClusterDirectory) -> tuple[bool, list[str]]:
-    deadline_s, signature = time.monotonic() + _CHANGE_S, None
-    while True:
+    signature = None
+    for _ in polls(_CHANGE_S, _PAUSE_S):
         try:
             if signature is None or signature != signature_of(directory.etc):
                 nodes = node_places(directory)
@@ -172,9 +173,7 @@ def _copy_patiently(directory: ClusterDirectory) -> tuple[bool, list[str]]:
             outcome = False, [_not_copied(error)]
         except (DomainError, ConfigError, OSError) as error:
             return False, [_not_copied(error)]
-        if time.monotonic() >= deadline_s:
-            return outcome
-        time.sleep(_PAUSE_S)
+    return outcome
 
 
 def with_keeper(program: Program, directory: ClusterDirectory) -> Program:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 import os
 import shutil
-import time
 from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path
@@ -22,6 +21,7 @@ from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import NO_SPACE
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, is_free
+from objstore.runtime.polling import polls
 from objstore.runtime.process.priority import lower_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
@@ -92,7 +92,7 @@ def _run(
         lower_priority()
     worker.ready()
     # During a reload, the old rsync exits once this one is ready. If it does not, this one fails and is restarted.
-    deadline = time.monotonic() + PREDECESSOR_S
-    while not is_free(address) and time.monotonic() < deadline:
-        time.sleep(0.02)
+    for _ in polls(PREDECESSOR_S, 0.02):
+        if is_free(address):
+            break
     os.execv(rsync, arguments)

@@ -368,16 +368,9 @@ def test_a_move_does_not_begin_while_minio_runs(volume, tmp_path, monkeypatch):
     with volume.served() as minio:
         assert "MinIO runs on these drives as process" in in_process(volume, tmp_path, "move")[2]
         monkeypatch.setattr(running, "minio_process", lambda drives: None)  # As if it ran in another container.
-        monkeypatch.setattr(running, "time", _TimeWithWrites(minio))
+        monkeypatch.setattr(running, "polls", lambda *_: [ok(minio.put("/first/later", b"later"))])
         assert "MinIO has just written" in in_process(volume, tmp_path, "move")[2]
     assert not list(volume.folder.glob(f"d*/{OWN_FOLDER}"))
-
-
-class _TimeWithWrites:
-    time, monotonic = time.time, time.monotonic
-
-    def __init__(self, minio):
-        self.sleep = lambda _: ok(minio.put("/first/later", b"later"))
 
 
 def test_a_move_does_not_begin_without_all_drives_space_secrets_or_consent(volume, container, tmp_path, monkeypatch):

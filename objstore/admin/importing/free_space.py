@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
@@ -20,6 +19,7 @@ from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.shared_space import SpacePool
 from objstore.runtime.disk.whole_sync import sync_file_systems
+from objstore.runtime.polling import polls
 
 _VERSION_BYTES = 4096
 """An allowance for each replica or fragment of a version: its metadata, its rows in listings and the import's state."""
@@ -133,10 +133,7 @@ class MoveSpace:
 
     def await_room(self, size_bytes: int, patience_s: float) -> bool:
         """Returns whether has_room_for() has become true in time. Raises OSError."""
-        deadline_s = time.monotonic() + patience_s
-        while not (has_room := self.has_room_for(size_bytes)) and time.monotonic() < deadline_s:
-            time.sleep(_POLL_S)
-        return has_room
+        return any(self.has_room_for(size_bytes) for _ in polls(patience_s, _POLL_S))
 
     def has_room_for_markers(self, count: int) -> bool:
         """Returns whether the placeholders of so many versions leave most of the servers' reserve. Raises OSError."""

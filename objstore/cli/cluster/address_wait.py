@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import time
-from functools import partial
-
 from objstore.cli.terminal import OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.missing_addresses import MissingAddress, missing_addresses
 from objstore.cluster.local.servers import scan_servers
 from objstore.config.errors import ConfigError
 from objstore.node.formation import in_child_process
+from objstore.runtime.polling import polls
 from objstore.runtime.process import lock
 from objstore.runtime.process.worker import EX_TEMPFAIL
 
@@ -32,16 +30,17 @@ def wait_for_addresses(directory: ClusterDirectory, terminal: Terminal, *, has_c
             return []
         return list(missing_addresses(directory, servers))
 
-    def wait(deadline_s: float) -> int:
-        while (lock.is_held(directory.run) or missing()) and time.monotonic() < deadline_s:
-            time.sleep(_RETRY_S)
+    def wait() -> int:
+        for _ in polls(WAIT_S, _RETRY_S):
+            if not (lock.is_held(directory.run) or missing()):
+                break
         return OK
 
     if not (found := missing()):
         return True
     for each in found:
         terminal.report_problem(f"waiting up to {WAIT_S:.0f} s: {each.problem}; {each.remedy}")
-    if in_child_process(partial(wait, time.monotonic() + WAIT_S)) is None:
+    if in_child_process(wait) is None:
         return False
     if found := missing():
         raise CommandError(*(f"cannot listen: {each.problem}; {each.remedy}" for each in found), code=EX_TEMPFAIL)

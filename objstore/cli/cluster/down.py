@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import argparse
-import time
 
 from objstore.cli.cluster.arguments import add_directory, existing_directory, supervisor_response
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
+from objstore.runtime.polling import polls
 from objstore.runtime.process.lock import is_held
 
 EXAMPLE = """\
@@ -27,11 +27,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = existing_directory(arguments)
     response = supervisor_response(directory, {"do": "stop"})
     pid, timeout_s = response["pid"], response.get("timeout_s", 0.0) + _TIMEOUT_S
-    end = time.monotonic() + timeout_s
-    while is_held(directory.run):
-        if time.monotonic() > end:
-            raise CommandError(f"{directory.root}: supervisor {pid} did not exit within {timeout_s:.0f} s", code=FAILED)
-        time.sleep(_POLL_S)
+    if all(is_held(directory.run) for _ in polls(timeout_s, _POLL_S)):
+        raise CommandError(f"{directory.root}: supervisor {pid} did not exit within {timeout_s:.0f} s", code=FAILED)
     terminal.note(directory=str(directory.root))
     terminal.say(f"{directory.root}: stopped")
     return OK

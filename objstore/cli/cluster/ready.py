@@ -8,7 +8,6 @@ from __future__ import annotations
 import argparse
 import math
 import socket
-import time
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
@@ -20,6 +19,7 @@ from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.server import ROLE_PORTS, ServerSettings
 from objstore.runtime.net.listen import format_address, local_host
+from objstore.runtime.polling import polls
 from objstore.runtime.process import control
 
 EXAMPLE = """\
@@ -54,15 +54,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     path = arguments.directory or value_of(terminal.environ, "OBJSTORE_CLUSTER")
-    deadline = time.monotonic() + arguments.wait
     probe = _SERVING if arguments.readable else _READY
-    while problem := _directory_problem(Path(path), probe) if path else _default_problem(terminal.environ, probe):
-        if time.monotonic() >= deadline:
-            raise CommandError(f"not ready: {problem}", code=FAILED)
-        time.sleep(_RETRY_S)
-    terminal.note(is_ready=True)
-    terminal.say("ready")
-    return OK
+    for _ in polls(arguments.wait, _RETRY_S):
+        problem = _directory_problem(Path(path), probe) if path else _default_problem(terminal.environ, probe)
+        if not problem:
+            terminal.note(is_ready=True)
+            terminal.say("ready")
+            return OK
+    raise CommandError(f"not ready: {problem}", code=FAILED)
 
 
 def _seconds(text: str) -> float:

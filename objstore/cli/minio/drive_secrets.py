@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-import time
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -19,6 +18,7 @@ from objstore.cluster.setup.linked_drives import links
 from objstore.core.errors import DomainError
 from objstore.node.drive_keeper import directory_secrets
 from objstore.runtime.disk import presence
+from objstore.runtime.polling import polls
 
 _WAIT_S, _POLL_S = 60.0, 0.5
 """A running cluster writes the copies within a few seconds of a change."""
@@ -27,10 +27,10 @@ _WAIT_S, _POLL_S = 60.0, 0.5
 def require_secrets_on_drives(directory: ClusterDirectory, environ: Mapping[str, str]) -> None:
     """Waits until each drive has a current copy of DIR/etc that the next start can open. Raises CommandError."""
     _require_key_elsewhere(directory, environ)
-    deadline_s = time.monotonic() + _WAIT_S
+    attempts = polls(_WAIT_S, _POLL_S)
     for link, data in links(directory).items():
         while problem := _problem(directory, data):
-            if time.monotonic() > deadline_s:
+            if not next(attempts, False):
                 command = f"objstore drive replace {link.parent.name} {link.name} --cluster {directory.root}"
                 raise CommandError(
                     f"{data}: the drive could not restore the cluster's secrets, because {problem}; make sure that "
@@ -42,7 +42,6 @@ def require_secrets_on_drives(directory: ClusterDirectory, environ: Mapping[str,
                     ),
                     code=FAILED,
                 )
-            time.sleep(_POLL_S)
 
 
 def _require_key_elsewhere(directory: ClusterDirectory, environ: Mapping[str, str]) -> None:

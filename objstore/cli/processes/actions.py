@@ -22,6 +22,7 @@ from pathlib import Path
 
 from objstore.cli.terminal import FAILED, CommandError, Terminal
 from objstore.config.server import ROLE_PORTS
+from objstore.runtime.polling import polls
 from objstore.runtime.process.pid_files import PidFile, command_of
 
 READY_WITHIN_S = 60.0
@@ -136,15 +137,14 @@ def _signal_all(files: Sequence[PidFile], number: signal.Signals, terminal: Term
 
 def _wait_until_gone(files: Sequence[PidFile], wait_s: float) -> list[PidFile]:
     """Returns the pid files of the processes that still run after wait_s, and removes the others."""
-    left, deadline = list(files), time.monotonic() + wait_s
-    while left:
+    left = list(files)
+    for _ in polls(wait_s, _POLL_S):
         for file in list(left):
             if file.process() is None:
                 file.remove()
                 left.remove(file)
-        if not left or time.monotonic() > deadline:
+        if not left:
             break
-        time.sleep(_POLL_S)
     return left
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import argparse
 import signal
 import sys
-import time
 from pathlib import Path
 
 from objstore.cli.processes.targets import daemon_names
@@ -18,6 +17,7 @@ from objstore.cli.tool import tool_main, tool_parser
 from objstore.cluster.local.servers import read_server
 from objstore.config.server import ROLE_PORTS
 from objstore.node.daemons import role_of
+from objstore.runtime.polling import polls
 from objstore.runtime.process.table import TITLE, ProcessInfo, objstore_processes, read_process, signal_if
 
 _EXAMPLE = """\
@@ -55,15 +55,13 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     before = _children(server.pid)
     if not signal_if(server.pid, signal.SIGHUP, lambda process: process.title == server.title):
         raise CommandError(f"pid {server.pid}: the process has exited", code=FAILED)
-    deadline = time.monotonic() + arguments.timeout
-    while time.monotonic() < deadline:
+    for _ in polls(arguments.timeout, _POLL_S):
         now = _children(server.pid)
         if now and not now & before:
             terminal.say(f"{server.role}: reloaded ({conf})")
             return OK
         if read_process(server.pid) is None:
             raise CommandError(f"{server.role}: exited during the reload; see its log", code=FAILED)
-        time.sleep(_POLL_S)
     terminal.report_problem(f"{server.role}: not reloaded after {arguments.timeout:g} s; see its log")
     return FAILED
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 
@@ -17,6 +16,7 @@ from objstore.cluster.state.ring_manifest import InvalidManifest, read_manifest
 from objstore.core.errors import DomainError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, format_address
+from objstore.runtime.polling import polls
 
 REQUEST_TIMEOUT_S = 3.0
 """The local agent responds from memory, but a busy machine must not look degraded. A stopped agent refuses at once."""
@@ -93,13 +93,10 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
 
 def _complete_view(client: CoordinatorClient) -> ClusterView | None:
     """Polls the coordinator until its view has every node. Returns None if it fails, or if that takes too long."""
-    deadline_s = time.monotonic() + FIRST_ROUND_S
     with suppress(DomainError):
-        while not _is_complete(facts := client.facts(FETCH_TIMEOUT_S)):
-            if time.monotonic() >= deadline_s:
-                return None
-            time.sleep(_POLL_S)
-        return facts
+        for _ in polls(FIRST_ROUND_S, _POLL_S):
+            if _is_complete(facts := client.facts(FETCH_TIMEOUT_S)):
+                return facts
     return None
 
 

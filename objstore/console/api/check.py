@@ -10,7 +10,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -21,6 +20,7 @@ from objstore.admin.check.directory import CheckDirectory, CheckIsRunning
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.http.status import HTTPStatus
+from objstore.runtime.polling import polls
 
 _WAIT_S, _POLL_S = 20.0, 0.1
 _BUCKET_MAX = 1024
@@ -83,6 +83,6 @@ def _options(fields: Fields) -> list[str]:
 
 
 def _wait(condition: Callable[[], bool]) -> None:
-    until_s = time.monotonic() + _WAIT_S
-    while not condition() and time.monotonic() < until_s:
-        time.sleep(_POLL_S)
+    for _ in polls(_WAIT_S, _POLL_S):
+        if condition():
+            return

@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 lazy import bz2
 
-_PACKED_BYTES = 16 << 10
-
 from objstore.runtime.concurrency.time_slice import TimeSlice
+
+_PACKED_BYTES = 16 << 10
 
 
 class Readable(Protocol):

@@ -25,6 +25,7 @@ from objstore.consistency.sync_state import SyncStateStore
 from objstore.node import drive_keeper
 from objstore.node.drive_keeper import DriveKeeper
 from objstore.ring.identity.drive_label import COPY_PATH
+from objstore.runtime import polling
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
@@ -391,7 +392,7 @@ def test_a_command_waits_for_drives_that_have_to_spin_up(site, monkeypatch):
     is_awake, read = threading.Event(), drive_copies.read_copy
     monkeypatch.setattr(drive_copies, "read_copy", lambda drive: is_awake.wait(PATIENCE_S) and read(drive))
     monkeypatch.setattr(drive_keeper, "_ATTEMPT_S", 0.05)
-    monkeypatch.setattr(drive_keeper.time, "sleep", lambda _: is_awake.set())
+    monkeypatch.setattr(polling.time, "sleep", lambda _: is_awake.set())
     monkeypatch.setattr(drive_keeper, "CopyWriter", writer := Mock(wraps=drive_copies.CopyWriter))
     (site.directory.etc / "note").write_text("new")
     assert drive_keeper.copy_change(site.directory) == (True, [])

@@ -12,6 +12,7 @@ from pathlib import Path
 from objstore.admin.importing.takeover_errors import TakeoverError
 from objstore.admin.importing.takeover_files import TakeoverFiles
 from objstore.core.ellipses import expanded
+from objstore.runtime.polling import polls
 
 SILENCE_S = 90.0
 """Even an idle MinIO writes to its temporary folder once a minute, unless its scanner is set to the slowest speed."""
@@ -42,9 +43,9 @@ def await_stopped_minio(files: TakeoverFiles, notice: Callable[[str], None], *, 
     left_s = min(SILENCE_S - (time.time() - minio.used_ns / 1e9), SILENCE_S) if waits else 0.0
     if left_s > 0:
         notice(f"MinIO has used the drives just now; waiting {left_s:.0f} s to be sure that it has stopped")
-    deadline_s = time.monotonic() + left_s
-    while time.monotonic() < deadline_s and files.minio_used_ns == minio.used_ns:
-        time.sleep(_POLL_S)
+    for _ in polls(left_s, _POLL_S):
+        if files.minio_used_ns != minio.used_ns:
+            break
     minio.check(files.minios)
     return minio
 
