@@ -12,7 +12,7 @@ from objstore.core.segment_names import segments_container
 
 S3_SCHEME = "s3://"
 SCHEME = "objstore:"
-"""The prefix of earlier releases. It is still accepted, and JSON output keeps it for the programs that read it."""
+"""The other prefix that the manual shows. JSON output has it."""
 _NAME_CHARACTERS = 256
 
 

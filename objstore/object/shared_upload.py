@@ -12,7 +12,6 @@ from objstore.core.errors import BadRequest
 from objstore.http.server.input import RequestInput
 from objstore.object.upload import LARGE_AT_ONCE
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.runtime.shared_memory import file_pool
 from objstore.runtime.shared_memory.file_pool import MemoryFilePool
 from objstore.runtime.shared_memory.memory_file import SharedMemoryFile, read_memory_file
 from objstore.wire.object_put import FramedBody
@@ -20,7 +19,6 @@ from objstore.wire.shared_upload import BLOCK_COUNT, WINDOW_BYTES
 
 BLOCK_BYTES = 4 << 20
 """Each block costs both processes a wake-up. An object of less than one block travels through the socket."""
-RETRY_S = file_pool.RETRY_S  # Programs for earlier releases import it from here.
 
 
 class SharedMemoryFilePool:

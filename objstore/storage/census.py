@@ -13,7 +13,7 @@ from heapq import nsmallest
 
 from objstore.core.part_power import partition_at
 from objstore.storage.address import is_partition
-from objstore.storage.engine import Engine, StoredPartition, placement_of
+from objstore.storage.engine import Engine, StoredPartition
 from objstore.storage.packing import RecordIndex, RecordSize
 from objstore.storage.resolve import resolve
 from objstore.wire.check import DriveHolding
@@ -61,7 +61,7 @@ class DriveCensus:
         """Returns the objects outside the index in a range of hashes, and the end of the part that they cover."""
         engine, at = self.engine, (self.device, self.policy_index)
         packed = engine.packed(*at) if self._index() is not None else None
-        placement = placement_of(engine, *at)
+        placement = engine.placement(*at)
         names = engine.partitions(*at) if packed is None else packed.partitions_with_files()
         lowest, highest = partition_at(first, self.power), partition_at(end or "f" * 32, self.power)
         found: dict[str, StoredPartition] = {}

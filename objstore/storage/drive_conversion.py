@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from objstore.core.errors import DomainError
 from objstore.storage.address import is_partition
-from objstore.storage.engine import Engine, placement_of
+from objstore.storage.engine import Engine
 
 STEP_OBJECTS = 256
 """The number of objects between two reports of progress."""
@@ -70,5 +70,5 @@ def conversion_pass(
 
 
 def _power(engine: Engine, device: str, policy_index: int) -> int | None:
-    found = placement_of(engine, device, policy_index)
+    found = engine.placement(device, policy_index)
     return None if found is None else found.power

@@ -654,8 +654,3 @@ class Engine(Protocol):
 
 Engines = Mapping[int, Engine]
 """The engine of each policy, by the policy's index."""
-
-
-def placement_of(engine: Engine, device: str, policy_index: int) -> DrivePower | None:
-    """Works like Engine.placement(). An engine that was written for release 0.3 lacks it, and goes by addresses."""
-    return engine.placement(device, policy_index) if hasattr(engine, "placement") else None

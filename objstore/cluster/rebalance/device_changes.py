@@ -93,12 +93,8 @@ def devices_of(ring: str, builder: RingBuilder, node: NodeAddress) -> list[Devic
     ]
 
 
-def apply_to_builder(
-    builder: RingBuilder, ring: str, change: DriveChange, now_s: int, *, has_erasure_coding: bool = False
-) -> list[str]:
+def apply_to_builder(builder: RingBuilder, ring: str, change: DriveChange, now_s: int) -> list[str]:
     """Applies a change to a builder's devices without moving any partition, and returns notes for the operator.
-
-    has_erasure_coding: Ignored, and accepted for the callers of earlier releases.
 
     Raises ChangeRefused or BuilderError, after which the builder must be discarded.
     """

@@ -23,7 +23,6 @@ from objstore.replication.objects.digest_exchange import summarise
 from objstore.replication.objects.packed_digests import summarise_packed
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import is_partition
-from objstore.storage.engine import placement_of
 from objstore.wire.consistency import backfill
 from objstore.wire.part_power import stated_power
 from objstore.wire.replication import change_tokens, losses, replicate_objects, summaries
@@ -61,7 +60,7 @@ class ReplicateHandler:
         if request.header("content-type") == losses.CONTENT_TYPE:
             query = losses.LossQuery.decode(request.body.read(losses.QUERY_BYTES_MAX))
             markers, votes = self._context.markers(path.device, policy_index), self._context.votes[policy_index]
-            threads.read(path.device, placement_of, engine, path.device, policy_index)  # It raises without the drive.
+            threads.read(path.device, engine.placement, path.device, policy_index)  # It raises without the drive.
             local = LocalLosses(engine, markers, path.device, policy_index, query.power)
             report = threads.read(path.device, local.report, query, votes)
             return Response(HTTPStatus.OK, {"content-type": losses.CONTENT_TYPE}, report.encode())

@@ -15,7 +15,7 @@ from objstore.object.passes.local_rings import LocalServer
 from objstore.replication.backfill import Backfill, StalePartitions
 from objstore.ring.model import Ring
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.storage.engine import Engine, placement_of
+from objstore.storage.engine import Engine
 
 _log = logging.getLogger("objstore.replication")
 
@@ -96,5 +96,5 @@ def is_settled(engine: Engine, device: str, policy_index: int, ring: Ring) -> bo
 
     During an increase of the partition power, an object may have an old second link, which its tombstone must outlive.
     """
-    found = placement_of(engine, device, policy_index)
+    found = engine.placement(device, policy_index)
     return ring.next_part_power is None and (found is None or found.is_settled)

@@ -31,11 +31,8 @@ _idle: list[_Context] = []
 """The contexts that are not in use. Their number never exceeds the peak number of threads that synced at once."""
 
 
-def sync_all(fds: Sequence[int], *, data_only: bool = False) -> None:
-    """Makes open files and directories durable. Blocks until they are. Raises OSError.
-
-    data_only: Has no effect, because fsync includes fdatasync. Callers of earlier releases pass it.
-    """
+def sync_all(fds: Sequence[int]) -> None:
+    """Makes open files and directories durable. Blocks until they are. Raises OSError."""
     left = list(fds)
     if len(left) > 1:
         try:

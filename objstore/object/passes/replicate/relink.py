@@ -18,7 +18,7 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.drive_layout import read_layout, write_layout
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.engine import Engine, placement_of
+from objstore.storage.engine import Engine
 
 BUDGET_S = 30.0
 """The time for one drive and policy in one pass, so that the comparison of replicas need not wait for all of them."""
@@ -37,7 +37,7 @@ class RelinkJob(PassJob):
 
     def unless_quick(self, engine: Engine, fs: Fs) -> Iterator[RelinkJob]:
         """Yields this job if objects have to move, and otherwise does what is left. Blocks."""
-        found = placement_of(engine, self.device, self.policy_index)
+        found = engine.placement(self.device, self.policy_index)
         is_prepared = self.state.name == "prepared"
         if found is not None and (found.cursor or (found.is_linked_ahead and not is_prepared)):
             yield self
@@ -46,8 +46,7 @@ class RelinkJob(PassJob):
 
     def steps(self, engine: Engine, fs: Fs) -> Iterator[int]:
         """Works like Engine.relink(), and then reports the state to the ring coordinator."""
-        if hasattr(engine, "relink"):  # An engine that was written for release 0.3 moves nothing.
-            yield from engine.relink(self.device, self.policy_index, self.state)
+        yield from engine.relink(self.device, self.policy_index, self.state)
         write_layout(fs, self.drive_path, self._datadir, self.state)
 
     def run(self, engine: Engine, fs: Fs, threads: DeviceThreads, clock: Clock) -> Counts:

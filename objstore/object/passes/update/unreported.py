@@ -21,7 +21,7 @@ from objstore.object.updates.stored_row import stored_values
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
-from objstore.storage.engine import CONTENT_TYPE, Engines, StoredPartition, placement_of
+from objstore.storage.engine import CONTENT_TYPE, Engines, StoredPartition
 from objstore.storage.outbox import intent_markers, pending
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.replicas import DamagedObject, OpenReplica
@@ -73,7 +73,7 @@ class UnreportedRows:
         return [row for each in partition.changed_since(since_ns) for row in self._read(policy_index, partition, each)]
 
     def _powers(self) -> list[int | None]:
-        placements = (placement_of(engine, self.device, policy_index) for policy_index, engine in self.engines.items())
+        placements = (engine.placement(self.device, policy_index) for policy_index, engine in self.engines.items())
         return [None if found is None else found.power for found in placements]
 
     def _since(self, since_ns: int) -> Iterator[tuple[int, StoredPartition, str]]:
