@@ -225,7 +225,7 @@ def remove(rings: RingAdmin, node: NodeAddress, drive: str, *, is_lost: bool = F
     return ResolvedChange(RemoveDrive(node, drive, left, is_lost), rings.usage())
 
 
-def drain_node(rings: RingAdmin, node: NodeAddress, *, reduce_tolerance: bool = False) -> ResolvedChange:
+def drain_node(rings: RingAdmin, node: NodeAddress, *, reduce_tolerance: bool) -> ResolvedChange:
     return ResolvedChange(DrainNode(node, reduce_tolerance), _drain_usage(rings))
 
 
@@ -240,7 +240,7 @@ def _drain_usage(rings: RingAdmin) -> DriveUsage:
     return usage
 
 
-def remove_node(rings: RingAdmin, node: NodeAddress, *, is_lost: bool = False) -> ResolvedChange:
+def remove_node(rings: RingAdmin, node: NodeAddress, *, is_lost: bool) -> ResolvedChange:
     """Returns the change that removes a node. Raises DriveUnreachable, unless is_lost is set.
 
     Raises ChangeRefused for a lost ring coordinator, which could not plan its own removal.
@@ -256,7 +256,7 @@ def remove_node(rings: RingAdmin, node: NodeAddress, *, is_lost: bool = False) -
     return ResolvedChange(RemoveNode(node, left, is_lost), rings.usage())
 
 
-def raise_replicas(rings: RingAdmin, count: int, policy: str = "") -> ResolvedChange:
+def raise_replicas(rings: RingAdmin, count: int, policy: str) -> ResolvedChange:
     """Returns the change that raises the replica count, with the free space of all nodes. Raises DriveUnreachable."""
     usage = rings.usage()
     if any(ring.replica_count < count for ring in rings.rings.values()):
@@ -271,7 +271,7 @@ def raise_replicas(rings: RingAdmin, count: int, policy: str = "") -> ResolvedCh
     return ResolvedChange(RaiseReplicas(count, policy), usage)
 
 
-def raise_power(rings: RingAdmin, power: int, policy: str = "") -> ResolvedChange:
+def raise_power(rings: RingAdmin, power: int, policy: str) -> ResolvedChange:
     """Returns the change that raises the partition power. Raises ChangeRefused if a server reports no progress."""
     known = {(node.ip, node.port(kind)) for node in rings.nodes.values() for kind in STORAGE_KINDS}
     servers = {(each.ip, each.port) for ring in rings.rings.values() for each in ring.devices if each is not None}
@@ -308,7 +308,7 @@ def drives_of(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[Planne
     return [PlannedDrive(name, gains[name], gives[name], sizes[name]) for name in sorted({*gains, *gives})]
 
 
-def command_words(change: Change, path: str = "") -> list[str]:
+def command_words(change: Change, path: str) -> list[str]:
     """Returns the words of the equivalent command. `path` stands for the new drive, unless it is ""."""
     match change:
         case AddDrives(node=node, drives=drives, policy=policy):

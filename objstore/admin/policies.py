@@ -86,9 +86,9 @@ class PolicyListing:
 
     policy: Policy
     guarantees: PolicyGuarantees
-    is_pending: bool = False
-    database_replicas: tuple[int, int] | None = None
-    own_drives: tuple[str, ...] = ()
+    is_pending: bool
+    database_replicas: tuple[int, int] | None
+    own_drives: tuple[str, ...]
 
 
 @dataclass(frozen=True)

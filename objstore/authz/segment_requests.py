@@ -34,7 +34,7 @@ def requests_for_bucket(environ: Environ, bucket: str, info: ContainerInfo) -> I
 
 
 def request_for_key(
-    environ: Environ, bucket: str, info: ContainerInfo, key: str | None, extent: KeyCoverage = KeyCoverage.OBJECT
+    environ: Environ, bucket: str, info: ContainerInfo, key: str | None, extent: KeyCoverage
 ) -> Environ:
     """Returns the request with the same operation on another key. It serves only to evaluate policies."""
     operation = operation_of(environ)

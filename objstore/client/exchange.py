@@ -91,9 +91,7 @@ class Transport(Protocol):
 class BlockingResponse:
     """See StreamingResponse."""
 
-    def __init__(
-        self, connection: http.client.HTTPConnection, connections: Connections, *, is_last: bool = False
-    ) -> None:
+    def __init__(self, connection: http.client.HTTPConnection, connections: Connections, *, is_last: bool) -> None:
         """Waits for the response head. is_last prevents reuse of the connection. Raises OSError or HTTPException."""
         self._connection = connection
         self._connections = connections

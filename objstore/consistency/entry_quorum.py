@@ -49,7 +49,7 @@ class PageVerdict(NamedTuple):
     """candidate: The latest entry if there are no repairs, or None if it is on a later page, below `lowest`."""
 
     candidate: Position | None
-    repairs: tuple[TombstonePush, ...] = ()
+    repairs: tuple[TombstonePush, ...]
     lowest: int = 0
 
 

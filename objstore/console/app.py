@@ -87,9 +87,9 @@ class ConsoleApp:
         sessions: SessionApi,
         keystone: KeystoneLogin | None,
         directory: ClusterDirectory | None,
-        forwarder: ProxyForwarder | None = None,
-        openid: OpenIdLogin | None = None,
-        recorder: NodeRecorder | None = None,
+        forwarder: ProxyForwarder | None,
+        openid: OpenIdLogin | None,
+        recorder: NodeRecorder | None,
     ) -> None:
         """Stores the dependencies.
 

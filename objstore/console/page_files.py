@@ -57,7 +57,7 @@ class PageFiles:
                 self._files[f"/{digest}/{name}"] = _PageFile.of(name, data, _IMMUTABLE)
 
     @classmethod
-    def of_package(cls, base_path: str = "") -> PageFiles:
+    def of_package(cls, base_path: str) -> PageFiles:
         return cls(dict(_files_in(resources.files(__package__).joinpath("pages"))), base_path)
 
     def __contains__(self, path: str) -> bool:

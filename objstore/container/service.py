@@ -40,7 +40,7 @@ class ContainerService:
     realms: LiveRealms
     reports: CountReporter | None
     """If this is None, only the updater reports changed counts to accounts."""
-    shard_reports: CountReporter | None = None
+    shard_reports: CountReporter | None
     """The reporter for shards, which has a shorter interval."""
     template: ContainerTemplate = field(default_factory=ContainerTemplate)
 

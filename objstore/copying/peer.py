@@ -118,7 +118,7 @@ class PeerTarget:
 @dataclass(frozen=True, slots=True)
 class _Message:
     entry: bytes
-    body: ReplayableBody = BytesBody()
+    body: ReplayableBody
 
 
 @dataclass(frozen=True, slots=True)

@@ -169,7 +169,7 @@ def manifest_name(upload: str, first: int, digest: str = "") -> str:
     return parts_prefix(upload) + manifest_suffix(first, digest)
 
 
-def manifest_suffix(first: int, digest: str = "") -> str:
+def manifest_suffix(first: int, digest: str) -> str:
     """Returns what follows the upload's prefix in the name of a nested manifest.
 
     first: The position of its first part in the object, from 1.

@@ -78,7 +78,7 @@ def may_commit_version(stamp: Timestamp) -> bool:
     return stamp.offset in (1, 2)
 
 
-def backdated_timestamp(earliest: Timestamp, now: Timestamp, most_s: float = BACKDATE_MAX_S) -> Timestamp:
+def backdated_timestamp(earliest: Timestamp, now: Timestamp, most_s: float) -> Timestamp:
     """Returns the timestamp for a tombstone that supersedes an old write, but no upload that is in progress.
 
     An upload has the timestamp of its start. Tombstones are reclaimed by their timestamps, so one that is backdated by

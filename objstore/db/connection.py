@@ -276,7 +276,7 @@ class Handles:
     evict: Receives each evicted handle and has to close it. The handle may be on another drive than the caller's.
     """
 
-    def __init__(self, limit: int = IDLE_CONNECTIONS, evict: Callable[[Handle], None] = Handle.close) -> None:
+    def __init__(self, limit: int, evict: Callable[[Handle], None]) -> None:
         self._limit = limit
         self._evict = evict
         self._lock = threading.Lock()  # Never held during a system call.

@@ -56,7 +56,7 @@ def joined(page: Iterable[tuple[Any, ...] | str]) -> bytes:
     return f"[{','.join([_subdir(item) if isinstance(item, str) else item[-1] for item in page])}]".encode()
 
 
-def item_of(row: ObjectRow, *, has_write_time: bool = False) -> dict[str, Any]:
+def item_of(row: ObjectRow, *, has_write_time: bool) -> dict[str, Any]:
     """Returns the same item as the JSON expressions above, for a row that was merged outside of SQLite."""
     return {
         "bytes": _listed_size(row.content_type, row.size),

@@ -67,7 +67,7 @@ class DatabaseServer:
     leases: Leases
     votes: SyncStateStore
     ring: ReloadingRing
-    stored_format: int = 4
+    stored_format: int
 
     @classmethod
     def of(

@@ -39,7 +39,7 @@ _log = logging.getLogger("objstore.identity")
 
 
 class IdentityCheck:
-    def __init__(self, app: WSGIApp, secrets: HashSecrets, places: LivePlaces, node_id: str = "") -> None:
+    def __init__(self, app: WSGIApp, secrets: HashSecrets, places: LivePlaces, node_id: str) -> None:
         """`node_id` is the id of this server's member, if it has one."""
         self._app = app
         self._node_id = node_id

@@ -37,7 +37,7 @@ class CertificateReloader:
     changes, as in a Kubernetes volume.
     """
 
-    def __init__(self, listening: ssl.SSLContext, cert_file: str, key_file: str, cert_dir: str = "") -> None:
+    def __init__(self, listening: ssl.SSLContext, cert_file: str, key_file: str, cert_dir: str) -> None:
         self._default = _Pair((cert_file, key_file), listening)
         self._cert_dir = cert_dir
         self._others: list[_Pair] = []

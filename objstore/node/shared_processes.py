@@ -25,9 +25,7 @@ _SERVER_ROLES = tuple(role for role in ROLE_PORTS if role not in CLIENT_FACING_R
 _BACKGROUND_ROLES = (daemons.ROLE, steps.ROLE)
 
 
-def arranged(
-    programs: Sequence[Program], servers: Sequence[ServerFile], log_directory: Path | None = None
-) -> list[Program]:
+def arranged(programs: Sequence[Program], servers: Sequence[ServerFile], log_directory: Path | None) -> list[Program]:
     """Returns the programs, combined as the proxy's file specifies. Raises ConfigError.
 
     log_directory: The directory of the log files. Without it, the daemons of different nodes are not combined.

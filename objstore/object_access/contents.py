@@ -95,7 +95,7 @@ class StoredVersion:
     etag: str
     size: int
     content_type: str
-    row_etags: RowEtags = ()
+    row_etags: RowEtags
 
     @property
     def is_marker(self) -> bool:

@@ -46,7 +46,7 @@ def of_change(
     size: int | None,
     stored: Mapping[str, str],
     clock: Clock,
-    imported: str = "",
+    imported: str,
 ) -> ObjectEvent:
     """Returns the event, completed from the headers of the successful response.
 

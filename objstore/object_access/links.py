@@ -102,7 +102,7 @@ def row_etags(text: str) -> RowEtags:
     return tuple([(name, parameters[name]) for name in _INHERITED_PARAMETERS if name in parameters])
 
 
-def store_link(environ: Environ, stored: dict[str, str], etags: RowEtags = ()) -> None:
+def store_link(environ: Environ, stored: dict[str, str], etags: RowEtags) -> None:
     """Makes a PUT store a symlink.
 
     stored: The link's system metadata, under names such as SYS_TARGET.

@@ -49,9 +49,9 @@ class RestoreTerms(NamedTuple):
     """
 
     access: VersionAccess
-    is_private: bool = False
-    encryption: ObjectEncryption | None = None
-    has_retention: bool = False
+    is_private: bool
+    encryption: ObjectEncryption | None
+    has_retention: bool
 
     @property
     def alters_version(self) -> bool:

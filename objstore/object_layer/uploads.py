@@ -137,7 +137,7 @@ class UploadContainer:
             if (parsed := parse_upload(row["name"])) is not None:
                 yield parsed[1], parsed[2], row
 
-    def ids_with_parts(self, after: str = "") -> Iterator[str]:
+    def ids_with_parts(self, after: str) -> Iterator[str]:
         """Yields the ids of the uploads that have parts or markers after a name, whether or not they have a record."""
         rows = self._store.rows(self.path, PARTS_PREFIX, after=after, delimiter=RESERVED)
         return filter(is_id, (row.get("subdir", "")[len(PARTS_PREFIX) : -1] for row in rows))
@@ -278,7 +278,7 @@ class StoredUpload:
         current = bounded_map(_CONCURRENCY, lambda it: self.part(it.number) if it.number in suspects else it, found)
         return [part for part in current if part is not None]
 
-    def completed_part(self, position: int, count: int, etag: str = "") -> UploadedPart | None:
+    def completed_part(self, position: int, count: int, etag: str) -> UploadedPart | None:
         """Returns the part at a position, counted from 1, of an object. The rest is as in completed_parts()."""
         if not self.parts(count, 1):
             return self.part(position)

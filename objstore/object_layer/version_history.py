@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol
 
 from objstore.core.names import ClientPath
 from objstore.core.row_etag import split
-from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_access.bound import BoundStore
@@ -24,7 +24,7 @@ class VersionRow(NamedTuple):
     at: Timestamp
     is_null: bool
     is_marker: bool
-    written: Timestamp = ZERO
+    written: Timestamp
     imported_id: str = ""
 
     @property

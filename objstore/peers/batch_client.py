@@ -39,7 +39,7 @@ class ObjectQuery:
     node: ReplicaLocation
     method: str
     path: str
-    headers: Headers = ()
+    headers: Headers
 
 
 class BatchClient:

@@ -24,7 +24,7 @@ _LINE_BYTES = 65536
 class DuplexRequest:
     """One open duplex request. `sent` counts the body bytes sent so far, and `headers` are those of the response."""
 
-    def __init__(self, connection: PeerConnection, timeout_s: float, headers: Mapping[str, str] | None = None) -> None:
+    def __init__(self, connection: PeerConnection, timeout_s: float, headers: Mapping[str, str] | None) -> None:
         self.headers = headers or {}
         self._connection = connection
         self._timeout_s = timeout_s

@@ -95,7 +95,7 @@ class UploadSinks:
         patience_s: float,
         on_lost: Callable[[UploadSink, PeerError], None],
         *,
-        is_seat_shared: bool = False,
+        is_seat_shared: bool,
     ) -> None:
         """Stores the sinks and their limits.
 

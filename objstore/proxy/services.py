@@ -117,7 +117,7 @@ class Services:
         clock: Clock,
         generations: Generations,
         logger: logging.Logger,
-        finder: LocalReader | None = None,
+        finder: LocalReader | None,
     ) -> None:
         """Builds the services.
 

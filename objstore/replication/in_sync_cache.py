@@ -62,7 +62,7 @@ class InSyncEntry:
     own: bytes
     others: tuple[tuple[ReplicaLocation, bytes], ...]
     until_s: float
-    contents: bytes = b""
+    contents: bytes
 
 
 @dataclass(slots=True)

@@ -41,7 +41,7 @@ def cluster_id(secrets: HashSecrets) -> str:
     return hashlib.pbkdf2_hmac("sha256", material, b"objstore cluster id", _ITERATIONS, _ID_BYTES).hex()
 
 
-def target_header(cluster: str, address: str, node_id: str = "") -> tuple[str, str]:
+def target_header(cluster: str, address: str, node_id: str) -> tuple[str, str]:
     """Returns the header. `address` is host:port as in the ring."""
     return TARGET, f"{cluster} {address} {node_id}".rstrip()
 

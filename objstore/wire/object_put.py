@@ -274,7 +274,7 @@ class FramedBody:
             raise FooterChecksumMismatch
         return _headers_of(document)
 
-    def await_commit(self, headers: Iterable[tuple[str, str]] = ()) -> None:
+    def await_commit(self, headers: Iterable[tuple[str, str]]) -> None:
         """Acknowledges the body and footers, and waits for the sender's commit in a second chunked body.
 
         `headers` are added to the 100 Continue. Raises ClientDisconnected if the commit does not arrive.

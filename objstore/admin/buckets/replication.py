@@ -69,7 +69,7 @@ class ReplicatedBucket:
         raise refusal_of(self.name, response.status, text_in(error, "Code") or "", message)
 
 
-def target_request(account: Account, action: str = "", fields: JsonObject | None = None) -> list[JsonObject]:
+def target_request(account: Account, action: str, fields: JsonObject | None) -> list[JsonObject]:
     """Lists the targets, or adds, sets or removes one and returns it. Raises ClientError."""
     method, body = ("POST", BytesBody(json.dumps(fields).encode())) if action else ("GET", None)
     query, also = {"replication-targets": action, "limit": "1"}, (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN)

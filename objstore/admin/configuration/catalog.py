@@ -103,7 +103,7 @@ def is_of_one_node(name: str) -> bool:
     return name.rpartition(".")[2] in _OF_ONE_NODE
 
 
-def why_fixed(name: str, *, is_remote: bool = False) -> str:
+def why_fixed(name: str, *, is_remote: bool) -> str:
     """Returns why a setting cannot be changed, or "" if it can. `is_remote` means through the console."""
     if is_of_one_node(name):
         return "it belongs to each node; edit the node's file in DIR/etc"

@@ -54,7 +54,7 @@ class CredentialState:
     seen: str | None
     applied: ConfigEntry | None
     current: ConfigEntry | None
-    is_first: bool = False
+    is_first: bool
 
     @property
     def is_edited(self) -> bool:

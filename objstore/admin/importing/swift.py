@@ -68,8 +68,8 @@ class SwiftContainerPair:
         workers: Workers,
         *,
         keeps_times: bool,
-        s3_protections: Callable[[str], list[str]] = lambda _: [],
-        rehearsed: Collection[str] | None = None,
+        s3_protections: Callable[[str], list[str]],
+        rehearsed: Collection[str] | None,
     ) -> None:
         self.source_name = self.name = name
         self._source, self._destination = source, destination

@@ -49,7 +49,7 @@ class RingSummary:
     wait_s: int
     draining: int
     differs: tuple[str, ...]
-    part_power: int = 0
+    part_power: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,7 +59,7 @@ class StoredBuckets(NamedTuple):
     sizes: UsageRows
     creators: dict[str, str]
     notes: list[str]
-    classes: Mapping[str, Mapping[str, int]] = frozendict()
+    classes: Mapping[str, Mapping[str, int]]
     """The bytes of each bucket that has any in the policies of storage classes, by class."""
 
 

@@ -142,7 +142,7 @@ class SiteStore:
     def close(self) -> None:
         green.in_hub(lambda: shutdown.run(self._hooks))
 
-    def require_deleted(self, account: str, bucket: str = "") -> None:
+    def require_deleted(self, account: str, bucket: str) -> None:
         """Raises SiteError unless a majority proves the deletion of an account or its bucket. It runs in the hub."""
         found = self._evidence.container(account, bucket).existence if bucket else self._evidence.account(account)
         if found is not Existence.DELETED:

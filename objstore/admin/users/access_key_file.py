@@ -25,7 +25,7 @@ class AccessKeyFile:
     """An editor for the access keys. Changes are written immediately."""
 
     def __init__(
-        self, tempauth: SectionFile | None, ldapauth: SectionFile | None, key: bytes, foreign_keys: Sequence[bytes] = ()
+        self, tempauth: SectionFile | None, ldapauth: SectionFile | None, key: bytes, foreign_keys: Sequence[bytes]
     ) -> None:
         """Requires at least one of the two sections. The keys are the cluster_key() of this site and of others."""
         self._tempauth = tempauth

@@ -22,7 +22,7 @@ _ID_CHARACTERS_MAX = 128
 class SealedIds:
     """key: A secret that all proxies share. foreign_keys: Returns those of other sites, whose IDs are valid too."""
 
-    def __init__(self, key: bytes, foreign_keys: Callable[[], Iterable[bytes]] = tuple) -> None:
+    def __init__(self, key: bytes, foreign_keys: Callable[[], Iterable[bytes]]) -> None:
         self.key = key
         self._foreign_keys = foreign_keys
 

@@ -191,7 +191,7 @@ def _check_key(known: str, shown: str, keys: ConditionKeys) -> None:
         raise BadRequest(f"Policy has an invalid or unsupported condition key: {shown[:64]}")
 
 
-def check_variables(text: str, keys: ConditionKeys = OF_S3) -> None:
+def check_variables(text: str, keys: ConditionKeys) -> None:
     """Raises BadRequest if the text uses a policy variable that no request has."""
     for name in variables(text):
         if not keys.is_variable(name):

@@ -18,7 +18,7 @@ _FRAGMENTS_MAX = 16
 _PARITY_FROM_DRIVES = ((8, 4), (6, 3), (4, 2))
 
 
-def scheme_for(drive_counts: Sequence[int], parity: int | None = None) -> Scheme:
+def scheme_for(drive_counts: Sequence[int], parity: int | None) -> Scheme:
     """Returns the scheme for nodes with these numbers of drives.
 
     parity: The operator's choice, or None for MinIO's default. Raises ValueError if MinIO would refuse it too.

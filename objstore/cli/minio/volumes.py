@@ -37,8 +37,8 @@ class MinioVolumes:
     """
 
     drives: Mapping[str, Sequence[Path]]
-    port: int = 0
-    is_https: bool = False
+    port: int
+    is_https: bool
 
     @property
     def peers(self) -> list[str]:

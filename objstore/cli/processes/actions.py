@@ -40,9 +40,9 @@ class StartOptions:
     waits: Wait until the process is ready, or until its pass has finished.
     """
 
-    is_once: bool = False
-    is_foreground: bool = False
-    waits: bool = True
+    is_once: bool
+    is_foreground: bool
+    waits: bool
 
     @property
     def is_attached(self) -> bool:

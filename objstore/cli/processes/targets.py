@@ -103,7 +103,7 @@ def _sources(server: str) -> tuple[str, ...]:
     return (*own, f"{server.partition('-')[0]}-server")
 
 
-def pid_files(one: ControlTarget, swift_dir: Path, run_dir: Path, config_number: int | None = None) -> list[PidFile]:
+def pid_files(one: ControlTarget, swift_dir: Path, run_dir: Path, config_number: int | None) -> list[PidFile]:
     """Returns a pid file for each configuration. config_number selects only the n-th one, counting from 1."""
     found = [
         PidFile(run_dir / one.server / f"{number}.pid" if number else run_dir / f"{one.server}.pid", one.server, conf)

@@ -50,7 +50,7 @@ class FoundObject:
     timestamp: Timestamp
     headers: dict[str, str]
     copies: tuple[tuple[int | None, SalvagedWrite], ...]
-    is_committed: bool = True
+    is_committed: bool
 
 
 class RescueCatalog:

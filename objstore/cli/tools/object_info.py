@@ -67,8 +67,8 @@ class ObjectFileInfo:
     digest: str
     problems: tuple[str, ...]
     place: Mapping[str, object]
-    record: PackedRecord | None = None
-    fragment: Fragment | None = None
+    record: PackedRecord | None
+    fragment: Fragment | None
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -41,7 +41,7 @@ class RemoteObjectInfo:
 
     size_bytes: int
     etag: str
-    is_manifest: bool = False
+    is_manifest: bool
     is_joined: bool = False
     is_sure: bool = False
     headers: Mapping[str, str] | None = None

@@ -33,7 +33,7 @@ _DIRECTORY_TYPES = ("application/directory", "application/x-directory")
 
 @dataclass(frozen=True, slots=True)
 class CopyOptions:
-    is_recursive: bool = False
+    is_recursive: bool
     follows_links: bool = False
     always: bool = False
     upload: UploadOptions = field(default_factory=UploadOptions)

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import logging
 import threading
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -108,7 +107,7 @@ class Distribution:
         installed: InstalledRings,
         calls: AgentRpc,
         at_once: ParallelCaller,
-        monotonic: Callable[[], float] = time.monotonic,
+        monotonic: Callable[[], float],
         settled: Callable[[], int] = lambda: 0,
         steps: Callable[[ClusterView, frozenset[Address]], str] = lambda facts, known: "",
         key: Callable[[], ClusterKey] | None = None,

@@ -685,11 +685,11 @@ def open_agent(
     clock: Clock | None = None,
     wake: Callable[[], None] = lambda: None,
     round_s: float = ROUND_S,
-    users: ChangeUser | None = None,
-    token_keys: ChangeTokenKeys | None = None,
-    access_keys: PutAccessKeys | None = None,
-    reports: Reports | None = None,
-    configure: Callable[[bytes], bytes] | None = None,
+    users: ChangeUser | None,
+    token_keys: ChangeTokenKeys | None,
+    access_keys: PutAccessKeys | None,
+    reports: Reports | None,
+    configure: Callable[[bytes], bytes] | None,
     records: Callable[[str, bytes], bytes] | None = None,
 ) -> Agent:
     """Builds the agent of the node in a directory.

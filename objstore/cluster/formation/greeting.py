@@ -50,7 +50,7 @@ class EmptyPeer:
 
     peers: tuple[str, ...]
     applicant: Applicant
-    used_drive: str = ""
+    used_drive: str
 
 
 @dataclass(frozen=True, slots=True)

@@ -78,7 +78,7 @@ class NewcomerPlan:
     key: PeerKey
     cluster: InitPlan
     drives: NodeDrives
-    token: Token | None = None
+    token: Token | None
 
     @property
     def agent_port(self) -> int:

@@ -71,7 +71,7 @@ class BackfillCounter:
         return found
 
     def stale_sets(
-        self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]], only: str = ""
+        self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]], only: str
     ) -> Iterator[tuple[str, Device, frozenset[str]]]:
         """Yields the name of a ring, a drive and its stale partitions there. The arguments are those of by_drive()."""
         failed = failed_drives.read(self._cache)

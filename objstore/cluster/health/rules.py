@@ -13,7 +13,6 @@ An outage outranks all three. diagnosis.py derives it from the replicas that req
 from __future__ import annotations
 
 import enum
-import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -407,7 +406,7 @@ def event_problem(node: str, queue: EventBacklog, now_s: float, started_s: float
     return _degraded("events", node, text)
 
 
-def lag_problem(node: str, lag: ReplicationLag, uptime_s: float = math.inf) -> HealthProblem | None:
+def lag_problem(node: str, lag: ReplicationLag, uptime_s: float) -> HealthProblem | None:
     """Returns the problem with a destination of a replicated bucket, about which this node reports."""
     found = [f"is {duration(lag.behind_s)} behind"] if min(lag.behind_s, uptime_s) > BUCKET_LAG_MAX_S else []
     found += [f"has failed for {lag.failed_count} of its changes"] if lag.failed_count else []

@@ -57,7 +57,7 @@ class PeerAllowlist:
     def __init__(
         self,
         swift_dir: Path,
-        hosts: Sequence[Network] = (),
+        hosts: Sequence[Network],
         clock: Clock | None = None,
         own: Callable[[], frozenset[str]] = local_addresses,
         later: Callable[[Callable[[], None]], object] = lambda look: look(),

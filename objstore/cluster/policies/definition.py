@@ -15,8 +15,8 @@ class PolicyDefinition(NamedTuple):
     """`scheme` is None and `engine` is "" where the operator has left the choice to the cluster."""
 
     name: str
-    scheme: Scheme | None = None
-    engine: str = ""
+    scheme: Scheme | None
+    engine: str
 
     @classmethod
     def parse(cls, text: str) -> PolicyDefinition:

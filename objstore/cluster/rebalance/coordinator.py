@@ -289,7 +289,7 @@ class RingCoordinator:
             rings = map(self._store.ring, self._store.ring_names() if manifest.is_growing else ())
             return [ring for ring in rings if ring.wanted_part_power is not None]
 
-    def advance_power(self, expected_version: int, *, is_trial: bool = False) -> bool:
+    def advance_power(self, expected_version: int, *, is_trial: bool) -> bool:
         """Takes the growing rings to their next state, and returns whether there was one. Raises the errors of apply().
 
         The caller has established that the drives have finished the current state. A trial changes nothing.

@@ -54,7 +54,7 @@ class DriveInspection:
     """
 
     left: int | None
-    weight: int | None = None
+    weight: int | None
     usage: DriveUsage = field(default_factory=DriveUsage)
     name: str = ""
     linked_path: str = ""

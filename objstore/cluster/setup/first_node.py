@@ -56,7 +56,7 @@ class FirstNode:
     zone: str
     drives: NodeDrives
     ip: str
-    agent_port: int = AGENT_PORT
+    agent_port: int
     rsync_port: int = 0
     weight: int | None = None
 

@@ -81,7 +81,7 @@ class ProxyListener:
     ip: str
     port: int
     workers: str
-    tls_files: tuple[str, str] | None = None
+    tls_files: tuple[str, str] | None
 
 
 def shared_of(fields: Fields) -> SharedSecrets:
@@ -165,7 +165,7 @@ def write_node(draft: Path, node: ClusterMember, members: Members, drives: NodeD
         write_new(draft / node.name / f"{kind}-server.conf", text, 0o644)
 
 
-def write_proxy(draft: Path, proxy: ProxyListener, shared: SharedSecrets, signer: Signer | None = None) -> None:
+def write_proxy(draft: Path, proxy: ProxyListener, shared: SharedSecrets, signer: Signer | None) -> None:
     """signer: Requests certificates from the coordinator. It is None on the coordinator itself."""
     encryption = shared.encryption if shared.keymaster else None
     if shared.keymaster:

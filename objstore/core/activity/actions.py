@@ -67,7 +67,7 @@ def s3_action(method: str, level: str, selector: str = "", *, is_copy: bool = Fa
     return _S3_COPIES.get(name, name) if is_copy else name
 
 
-def swift_action(method: str, level: str, parameters: Collection[str] = (), *, is_copy: bool = False) -> str:
+def swift_action(method: str, level: str, parameters: Collection[str], *, is_copy: bool) -> str:
     """Returns a name such as PutContainer. `level` is Account, Container or Object."""
     for name in parameters:
         if name in _SWIFT_NAMES and method in ("PUT", "POST", "DELETE"):

@@ -116,7 +116,7 @@ class Nomination(NamedTuple):
     is_deleted: bool = False
     is_new: bool = True
 
-    def stored_in(self, bucket: str, *, has_entries: bool = False) -> tuple[str, str]:
+    def stored_in(self, bucket: str, *, has_entries: bool) -> tuple[str, str]:
         """Returns the container and the name of the version's row. `has_entries` is the key's current format."""
         if self.version_id == NULL:
             return bucket, self.key

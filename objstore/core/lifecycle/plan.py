@@ -59,7 +59,7 @@ class ListedCurrent(NamedTuple):
 
     changed: int
     size_bytes: int
-    version_id: str | None = None
+    version_id: str | None
     storage_class: str = STANDARD_CLASS
 
 

@@ -99,7 +99,7 @@ class LifecycleRule:
         """Returns the time at which an object that was last modified at `modified_s` expires, or None for never."""
         return self.date_s if self.days is None else midnight_after(modified_s, self.days, day_s)
 
-    def removal_s(self, noncurrent_s: float, day_s: float = DAY_S) -> float:
+    def removal_s(self, noncurrent_s: float, day_s: float) -> float:
         """Returns the time at which a version that has been noncurrent since `noncurrent_s` is old enough to remove."""
         return (
             noncurrent_s if self.noncurrent_days is None else midnight_after(noncurrent_s, self.noncurrent_days, day_s)

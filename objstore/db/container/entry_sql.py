@@ -35,7 +35,7 @@ def key_of(row: str) -> str:
     return f"CASE WHEN {has_id(row)} THEN {key_before_id(row)} ELSE {row}.name END"
 
 
-def is_entry_of(row: str, key: str, before: str = "") -> str:
+def is_entry_of(row: str, key: str, before: str) -> str:
     """Selects the versions and delete markers of a key as a range of the index, which may end `before` a name."""
     end = before or f"{key} || char(0) || '{AFTER_IDS}'"
     return f"{row}.name > {key} || char(0) AND {row}.name < {end} AND {has_id(row)}"

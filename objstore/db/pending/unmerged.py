@@ -18,8 +18,8 @@ class UnmergedSizes(NamedTuple):
 
 
 class UnmergedRecords(NamedTuple):
-    in_file: bytes = b""
-    in_journal: bytes = b""
+    in_file: bytes
+    in_journal: bytes
 
 
 def sizes(location: Location) -> UnmergedSizes:

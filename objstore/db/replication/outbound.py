@@ -54,8 +54,8 @@ class LocalState:
     status: str
     followed: tuple[tuple[str, int], ...]
     shard_max_row: int
-    layout: str = ""
-    managed: MapState = MapState()
+    layout: str
+    managed: MapState
 
     @property
     def names(self) -> tuple[str, str | None]:

@@ -94,7 +94,7 @@ class RequestHead:
     content_length: int | None
     keeps_alive: bool
     expects_continue: bool
-    repeated: dict[str, list[str]] | None = None
+    repeated: dict[str, list[str]] | None
 
 
 @dataclass(slots=True)

@@ -87,8 +87,8 @@ class ServerConnection:
         server: ConnectionOwner,
         stream: Stream,
         client: tuple[str, str],
-        proxied: PlainStream | None = None,
-        gate: ConnectionGate | None = None,
+        proxied: PlainStream | None,
+        gate: ConnectionGate | None,
     ) -> None:
         """Takes over an accepted connection.
 

@@ -57,7 +57,7 @@ class BackendApp:
         handlers: Mapping[str, Handler],
         replication_handlers: Mapping[str, Handler],
         *,
-        own_handlers: Mapping[str, Handler] | None = None,
+        own_handlers: Mapping[str, Handler] | None,
         replication_server: bool | None = None,
         logger: logging.Logger,
     ) -> None:

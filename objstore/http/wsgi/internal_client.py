@@ -43,7 +43,7 @@ class InternalListingPage:
     """One page of JSON listing rows. is_sharded is true if the container is sharded or is being sharded."""
 
     rows: list[dict[str, Any]]
-    is_sharded: bool = False
+    is_sharded: bool
 
 
 class InternalClient:

@@ -37,9 +37,9 @@ class Barbican:
     outgoing: ServiceClient
     auth_url: str
     credentials: KeystoneCredentials
-    endpoint: str = ""
-    region: str = ""
-    interface: str = "public"
+    endpoint: str
+    region: str
+    interface: str
 
     def key(self, key_id: str) -> bytes:
         """Returns the payload of a secret. Raises KeyUnavailable."""

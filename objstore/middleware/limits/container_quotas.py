@@ -20,7 +20,7 @@ from objstore.config.settings import Settings, reads
 from objstore.core.errors import Damaged
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.quota import EXCEEDED, QuotaAllowance, QuotaExceeded, QuotaUnavailable, QuotaUsage, is_settable
+from objstore.core.quota import QuotaAllowance, QuotaExceeded, QuotaUnavailable, QuotaUsage, is_settable
 from objstore.core.replicas import SITE_PEER
 from objstore.core.segment_names import bucket_of
 from objstore.http.status import HTTPStatus
@@ -153,7 +153,7 @@ def _quota_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, roo
     return None
 
 
-def over_quota(request: Request, acl: str | None, reason: QuotaExceeded | str = EXCEEDED) -> Response:
+def over_quota(request: Request, acl: str | None, reason: QuotaExceeded | str) -> Response:
     """Returns a 413 if the client may write here. Other clients get a denial that reveals nothing about quotas."""
     error = QuotaExceeded(0, reason) if isinstance(reason, str) else reason
     return denial(request, acl) or response_for_error(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error, HTML)

@@ -68,6 +68,6 @@ class QuotaBody:
             at_end(self._allowed - self._left)
 
 
-def limit_body_to_quota(environ: Environ, left_bytes: int, reason: QuotaExceeded | str = EXCEEDED) -> None:
+def limit_body_to_quota(environ: Environ, left_bytes: int, reason: QuotaExceeded | str) -> None:
     """Limits the body of an upload of unknown length to left_bytes."""
     environ["wsgi.input"] = QuotaBody(environ["wsgi.input"], left_bytes, reason)

@@ -33,7 +33,7 @@ class SignatureScope:
     """
 
     account: str
-    container: str | None = None
+    container: str | None
     holder: Identify | None = None
 
     def authorize(self, request: Request) -> Response | None:

@@ -48,11 +48,11 @@ class TempUrlParameters:
 
     signature: Signature
     expires: int
-    prefix: str | None = None
-    ip_range: str | None = None
-    network: Network | None = None
-    filename: str | None = None
-    is_inline: bool = False
+    prefix: str | None
+    ip_range: str | None
+    network: Network | None
+    filename: str | None
+    is_inline: bool
 
     @classmethod
     def parse(cls, query: Mapping[str, str]) -> TempUrlParameters | None:

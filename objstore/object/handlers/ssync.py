@@ -62,8 +62,8 @@ class _Session:
     partition: str
     policy_index: int
     purpose: Purpose
-    has_records: bool = False
-    fragment_index: int | None = None
+    has_records: bool
+    fragment_index: int | None
 
     def is_switch(self, line: str) -> bool:
         return self.has_records and line.startswith(records.PARTITION)
@@ -102,8 +102,8 @@ class SsyncHandler:
     context: ObjectContext
     slots: ReplicationSlots
     verbs: Mapping[str, Handler]
-    receiver: RecordReceiver | None = None
-    pace: ReceivingPace | None = None
+    receiver: RecordReceiver | None
+    pace: ReceivingPace | None
     _sessions: int = field(default=0, init=False)
 
     def __call__(self, request: Request) -> Response:

@@ -92,7 +92,7 @@ class RepairPushHandler:
         context: ObjectContext,
         sender: SsyncSender,
         withdrawals: AbortedWrites,
-        fragments: FragmentSpread | None = None,
+        fragments: FragmentSpread | None,
     ) -> None:
         self._context = context
         self._sender = sender

@@ -146,9 +146,7 @@ def container_replicas(
     return UpdateDestinations(targets, is_broken, request.header(SHARDING_STATE), shard)
 
 
-def queue_replicas(
-    request: Request, account: str, container: str, footers: Mapping[str, str] = NO_FOOTERS
-) -> UpdateDestinations:
+def queue_replicas(request: Request, account: str, container: str, footers: Mapping[str, str]) -> UpdateDestinations:
     """Like container_replicas(), for a container of the expiry queue."""
     return UpdateDestinations(*_located(update_targets.QUEUE, request, f"{account}/{container}", footers))
 

@@ -64,7 +64,7 @@ class IncomingReplica:
 
     version: ObjectVersion
     denial: Callable[[str], Response | None]
-    terms: SenderTerms | None = None
+    terms: SenderTerms | None
 
     def first_denial(self, admission: Admission) -> Response | None:
         needed = (each.action for each in admission.permissions if each.granted_by is not GrantedBy.DEFAULT)

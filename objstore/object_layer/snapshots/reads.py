@@ -62,9 +62,7 @@ class NextKeys(NamedTuple):
     last: str | None
 
 
-def list_snapshot(
-    store: ObjectStore, request: ObjectRequest, reader: type[SnapshotReader] | None = None
-) -> SubResponse:
+def list_snapshot(store: ObjectStore, request: ObjectRequest, reader: type[SnapshotReader] | None) -> SubResponse:
     """Lists the objects of the snapshot that the request names. Each row also describes its version.
 
     reader: The class for the bucket's format, if that is not Swift's.

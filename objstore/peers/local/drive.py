@@ -50,7 +50,7 @@ class LocalDrive:
         votes: SyncStateStore,
         is_settled: Callable[[DirectoryToken], bool],
         reader: CachedReader,
-        markers: DamageMarkers | None = None,
+        markers: DamageMarkers | None,
     ) -> None:
         self._has_markers: Callable[[], bool] = (lambda: False) if markers is None else markers.exist
         self.reader = reader

@@ -52,7 +52,7 @@ class _ReplicaStates(NamedTuple):
     unkept: Sequence[UnresolvedPromise]
     is_whole: bool
     voters: Set[int]
-    has_prepared: bool = False
+    has_prepared: bool
 
 
 class InDoubtResolver:

@@ -79,7 +79,7 @@ class BucketSummaries:
         infos: InfoService,
         names: ClaimedNames,
         read_account: Callable[[Request, ClientPath], Response],
-        policy_state: Callable[[Environ, ClientPath, ContainerInfo, bool], dict[str, Any]] = lambda *_: {},
+        policy_state: Callable[[Environ, ClientPath, ContainerInfo, bool], dict[str, Any]],
     ) -> None:
         self._policy_state = policy_state
         self._infos = infos

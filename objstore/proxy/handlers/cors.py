@@ -34,9 +34,9 @@ _MAX_AGE_DIGITS = 10
 class ClusterCorsRules:
     """The rules from the proxy's settings. If is_strict, unlisted origins get no Access-Control headers at all."""
 
-    origins: tuple[str, ...] = ()
-    exposed: tuple[str, ...] = ()
-    is_strict: bool = True
+    origins: tuple[str, ...]
+    exposed: tuple[str, ...]
+    is_strict: bool
 
 
 @dataclass(frozen=True, slots=True)

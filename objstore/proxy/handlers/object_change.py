@@ -114,8 +114,8 @@ class Addition(NamedTuple):
     """
 
     is_null: bool
-    original: Timestamp | None = None
-    fixed: Timestamp | None = None
+    original: Timestamp | None
+    fixed: Timestamp | None
 
 
 class ObjectChange(NamedTuple):

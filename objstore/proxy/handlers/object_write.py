@@ -85,7 +85,7 @@ class ObjectWrites:
         services: Services,
         infos: InfoCache,
         deletions: ContainerDeletions,
-        snapshots: SnapshotGuard | None = None,
+        snapshots: SnapshotGuard | None,
     ) -> None:
         self._services = services
         self._infos = infos

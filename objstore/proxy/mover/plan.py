@@ -67,7 +67,7 @@ class MovePlan:
 
 
 def plan_move(
-    infos: InfoCache, environ: Environ, account: str, state: BucketState, target: Policy, bucket: str = ""
+    infos: InfoCache, environ: Environ, account: str, state: BucketState, target: Policy, bucket: str
 ) -> MovePlan:
     services, info = infos.services, state.own.info
     policies = services.cluster.policies

@@ -34,7 +34,7 @@ def is_write_visible(
     policy_index: int,
     began: BucketMove | None,
     stamp: Timestamp,
-    release: ReleaseBody | None = None,
+    release: ReleaseBody | None,
 ) -> bool:
     """Returns whether every later read considers a stored write. `began` is the record when the write was ordered."""
     environ = request.environ

@@ -31,7 +31,7 @@ Key = Callable[[ReplicaLocation], float]
 class Affinity:
     """Regions and zones with their priorities; the lowest number is the nearest. An empty list means no affinity."""
 
-    places: tuple[tuple[Place, int], ...] = ()
+    places: tuple[tuple[Place, int], ...]
 
     @classmethod
     def parse(cls, text: str, *, with_priority: bool) -> Affinity:
@@ -86,7 +86,7 @@ class Timings:
     """The latest response time of each address, for sorting_method = timing. Measurements expire."""
 
     clock: Clock
-    expiry_s: float = TIMING_EXPIRY_S
+    expiry_s: float
     _readings: dict[tuple[str, int], tuple[float, float]] = field(default_factory=dict)
 
     def record(self, node: ReplicaLocation, elapsed_s: float) -> None:

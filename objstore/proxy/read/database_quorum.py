@@ -70,9 +70,7 @@ class DatabaseQuorumRead:
     `stalled` has the members of a step on which the read has given up.
     """
 
-    def __init__(
-        self, calls: PrimaryCalls, *, with_rows: bool, accepts_half: bool = False, is_patient: bool = False
-    ) -> None:
+    def __init__(self, calls: PrimaryCalls, *, with_rows: bool, accepts_half: bool, is_patient: bool) -> None:
         """With with_rows, the listed rows must match too; otherwise only the existence and metadata must."""
         self._repair_headers = () if is_patient else ((URGENT, "yes"),)
         self._accepts_half = accepts_half

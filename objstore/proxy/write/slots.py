@@ -42,9 +42,9 @@ class WriteSlots:
         plan: RequestPlan,
         count: int,
         *,
-        use_replication: bool = False,
-        has_indexes: bool = False,
-        is_strong: bool = False,
+        use_replication: bool,
+        has_indexes: bool,
+        is_strong: bool,
     ) -> None:
         """With has_indexes, each slot stands for a fragment index, so a primary can fill only its own.
 

@@ -75,7 +75,7 @@ def write_after(
     clock: Clock,
     send: Callable[[Timestamp], ReplicatedWrite],
     resolve: Callable[[WriteConflict], _Outcome | None],
-    replies_of: Callable[[ReplicatedWrite], Sequence[WriteReply]] = lambda write: write.replies,
+    replies_of: Callable[[ReplicatedWrite], Sequence[WriteReply]],
 ) -> Sent | _Outcome:
     """Sends a write with this timestamp, and with later ones while it conflicts.
 

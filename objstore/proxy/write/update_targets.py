@@ -100,8 +100,6 @@ def _is_colocated(server: ReplicaLocation | None, node: ReplicaLocation) -> bool
     return server is not None and server.device.machine == node.device.machine
 
 
-def target_headers(
-    kind: str, partition: int, nodes: Sequence[ReplicaLocation], *, use_replication: bool = False
-) -> Headers:
+def target_headers(kind: str, partition: int, nodes: Sequence[ReplicaLocation], *, use_replication: bool) -> Headers:
     """Returns the headers that name these update targets. kind is as in wire/update_targets.py."""
     return encode(kind, targets_of(nodes, partition, use_replication=use_replication))

@@ -60,9 +60,7 @@ def read_certificate(path: str | Path) -> CertificateFacts:
     return _facts_of(_content(path), path)
 
 
-def served_certificate(
-    address: tuple[str, int], name: str, timeout_s: float, preamble: bytes = b""
-) -> CertificateFacts:
+def served_certificate(address: tuple[str, int], name: str, timeout_s: float, preamble: bytes) -> CertificateFacts:
     """Returns the certificate that a listener gives to clients. Raises OSError or UnusableCertificate.
 
     name: The host name to request, or "" for none.

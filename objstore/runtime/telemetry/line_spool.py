@@ -45,7 +45,7 @@ class SpoolPage(NamedTuple):
 
     data: bytes
     cursor: SpoolCursor
-    missed_count: int = 0
+    missed_count: int
 
 
 class LineSpool:

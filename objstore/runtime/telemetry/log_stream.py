@@ -116,7 +116,7 @@ def whole_lines(received: Iterable[bytes]) -> Iterator[bytes]:
 
 
 @contextmanager
-def collected_on_stdout(log_directory: Path, *, is_json: bool, copies: Path | None = None) -> Iterator[None]:
+def collected_on_stdout(log_directory: Path, *, is_json: bool, copies: Path | None) -> Iterator[None]:
     """Sends the logs and the printed output of this process and its future children through a collector.
 
     copies: The directory for the latest lines of each log (recent_logs.py), or None to keep none.

@@ -255,7 +255,7 @@ def log_to_file(path: Path, level: str = "INFO") -> None:
     _replace_handlers(_handler_of(path), level)
 
 
-def log_by_name(directory: Path, name: Callable[[], str], level: str = "INFO") -> None:
+def log_by_name(directory: Path, name: Callable[[], str], level: str) -> None:
     """Works like log_to_file() for a process with several logs. Each record goes to `directory`/NAME.log.
 
     name: Returns the name of the log that the calling code uses.

@@ -40,7 +40,7 @@ class SessionRequest:
     policy: str
     now_s: int
     lifetime_s: int
-    ends_with_trust: bool = False
+    ends_with_trust: bool
 
 
 @dataclass(frozen=True, slots=True)

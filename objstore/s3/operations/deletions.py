@@ -47,7 +47,7 @@ class DeleteCondition:
     that the request names, or with the current one. A delete marker has no ETag, a size of 0, and its own time.
     """
 
-    etag: str | None = None
+    etag: str | None
     size: str | None = None
     modified: str | None = None
 

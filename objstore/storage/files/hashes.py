@@ -313,7 +313,7 @@ def hash_suffix(
     rules: CleaningRules,
     set_aside: Callable[[str], object],
     remove_empty: Callable[[str], object],
-    belongs: Callable[[str], bool] = bool,
+    belongs: Callable[[str], bool],
 ) -> str | None:
     """Cleans one suffix directory and returns its hash. If it is then empty, removes it and returns None.
 

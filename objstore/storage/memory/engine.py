@@ -299,9 +299,7 @@ class MemoryEngine:
         with disk_errors(device):
             return memory_drive(self.devices.path(device))
 
-    def put_file(
-        self, address: ObjectAddress, name: str, file: MemoryFile, admission: WriteAdmission | None = None
-    ) -> None:
+    def put_file(self, address: ObjectAddress, name: str, file: MemoryFile, admission: WriteAdmission | None) -> None:
         """Stores a record if it passes the admission checks, and removes the records that it supersedes."""
         drive, key = self.drive(address.device), _promise_key(address)
         with disk_errors(address.device):

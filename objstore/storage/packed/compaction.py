@@ -75,7 +75,7 @@ class Compaction(NamedTuple):
 
     log: Log
     is_retiring: bool
-    quarantine: Callable[[bytes, range], None] | None = None
+    quarantine: Callable[[bytes, range], None] | None
 
     def step(self) -> bool:
         """Does one bounded piece of work, and returns whether there may be more. Raises OSError or LockTimeout."""

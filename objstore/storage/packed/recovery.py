@@ -74,7 +74,7 @@ class Recovery:
     policy_index: int
     power: int
     now_s: float
-    known_head: tuple[int, int] | None = None
+    known_head: tuple[int, int] | None
 
     @property
     def _directory(self) -> str:

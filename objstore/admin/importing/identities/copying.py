@@ -53,7 +53,7 @@ class IdentityImport:
         admin: MinioAdmin,
         ledger: IdentityLedger,
         observer: ImportObserver,
-        is_selected: Callable[[str, str], bool] = lambda kind, name: True,
+        is_selected: Callable[[str, str], bool],
     ) -> None:
         self._is_selected = is_selected
         self._source, self._destination = source, destination

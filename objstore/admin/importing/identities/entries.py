@@ -40,7 +40,7 @@ class ImportedServiceAccount:
     name: str
     description: str
     until_s: int
-    policy: ImportedPolicy | None = None
+    policy: ImportedPolicy | None
     secret: str = field(default="", compare=False, repr=False)
 
 

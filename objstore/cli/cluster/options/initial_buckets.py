@@ -112,7 +112,7 @@ class BucketCreation:
     """The creation of buckets during one run of the supervisor."""
 
     def __init__(
-        self, directory: ClusterDirectory, buckets: Sequence[InitialBucket], steps: Sequence[StartStep] = ()
+        self, directory: ClusterDirectory, buckets: Sequence[InitialBucket], steps: Sequence[StartStep]
     ) -> None:
         self._directory = directory
         self._buckets = buckets

@@ -26,9 +26,9 @@ class RemoteExpiration(NamedTuple):
     date_s: The time from which it expires every object.
     """
 
-    prefix: str = ""
-    current_s: float = math.inf
-    noncurrent_s: float = math.inf
+    prefix: str
+    current_s: float
+    noncurrent_s: float
     date_s: float = math.inf
     removes_markers: bool = False
 

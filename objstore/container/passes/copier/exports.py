@@ -33,7 +33,7 @@ class ExportCheck:
     auth: Returns the same from a pipeline with this node's auth filters. It raises ConfigError.
     """
 
-    def __init__(self, flow: ReplicationFlow, services: Environ, auth: Callable[[], Environ] | None = None) -> None:
+    def __init__(self, flow: ReplicationFlow, services: Environ, auth: Callable[[], Environ] | None) -> None:
         self._flow, self._services, self._auth = flow, services, auth or (lambda: services)
 
     def exported(

@@ -39,8 +39,8 @@ class LifecycleBucket:
     rules: LifecycleRules
     has_versions: bool
     is_versioning_enabled: bool
-    trash: Trash | None = None
-    has_entries: bool = False
+    trash: Trash | None
+    has_entries: bool
 
     @property
     def path(self) -> str:

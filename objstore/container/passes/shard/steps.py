@@ -8,7 +8,6 @@ MapChanged.
 from __future__ import annotations
 
 import logging
-import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
@@ -62,7 +61,7 @@ class ShardSteps:
     peers: ShardPeers
     registers: ShardMapService
     clock: Clock
-    retention_s: Callable[[], float] = lambda: math.inf
+    retention_s: Callable[[], float]
     lease_s: float = LEASE_S
 
     def load(self, root: str) -> RootState | None:

@@ -71,7 +71,7 @@ class RowSync:
         peer: RemoteCluster,
         target: SyncTarget,
         info: ContainerStat,
-        removal_before: Callable[[str, int], Timestamp] = lambda key, row_id: ZERO,
+        removal_before: Callable[[str, int], Timestamp],
     ) -> None:
         self._removal_before = removal_before
         self._client = client

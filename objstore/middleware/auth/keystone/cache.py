@@ -12,7 +12,6 @@ import base64
 import dataclasses
 import hmac
 import json
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -33,8 +32,8 @@ class TokenCache:
         self,
         secret: bytes,
         life_s: float,
-        now: Callable[[], float] = time.time,
-        monotonic: Callable[[], float] = time.monotonic,
+        now: Callable[[], float],
+        monotonic: Callable[[], float],
     ) -> None:
         """Creates an empty cache.
 

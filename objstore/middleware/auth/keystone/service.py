@@ -55,7 +55,7 @@ class KeystoneClient:
         auth_url: str,
         credentials: KeystoneCredentials,
         *,
-        timeout_s: float = 10.0,
+        timeout_s: float,
         tries: int = 2,
         now: Callable[[], float] = time.time,
         monotonic: Callable[[], float] = time.monotonic,

@@ -72,8 +72,8 @@ class ContainerVersions:
         app: WSGIApp,
         settings: VersionedWritesSettings,
         limits: Limits,
-        objects: ObjectService | None = None,
-        clock: Clock | None = None,
+        objects: ObjectService | None,
+        clock: Clock | None,
     ) -> None:
         self._app = app
         self._settings = settings

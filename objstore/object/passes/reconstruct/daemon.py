@@ -140,7 +140,7 @@ class ObjectReconstructor:
     prepared: PreparedVersions
     backfills: Mapping[int, Backfill]
     clock: Clock
-    memory: Path | None = None
+    memory: Path | None
     fs: Fs = field(default_factory=Fs)
     random: random.Random = field(default_factory=random.Random)
     name: str = NAME

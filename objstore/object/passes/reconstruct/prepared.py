@@ -28,7 +28,7 @@ class PreparedVersions:
 
     clock: Clock
     commit_window_s: float
-    containers: ContainerChecks | None = None
+    containers: ContainerChecks | None
     _first_seen_s: dict[tuple[str, Timestamp], float] = field(default_factory=dict)
     _seen_before_s: dict[tuple[str, Timestamp], float] = field(default_factory=dict)
 

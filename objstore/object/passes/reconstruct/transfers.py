@@ -48,7 +48,7 @@ class FragmentTransfers:
     calls: FragmentCalls
     sender: SsyncSender
     absences: TimedOutServers
-    throttle: BandwidthLimit | None = None
+    throttle: BandwidthLimit | None
 
     def local(self, device: str, policy_index: int) -> LocalFragments:
         return LocalFragments(self.engines[policy_index], device, policy_index)

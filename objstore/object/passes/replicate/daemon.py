@@ -149,7 +149,7 @@ class ObjectReplicator:
     deliverer: ObjectTransfers
     threads: DeviceThreads
     clock: Clock
-    rules: HandoffOptions = HandoffOptions()
+    rules: HandoffOptions
     random: random.Random = field(default_factory=random.Random)
     memory: Path | None = None
     catching_up: Mapping[int, Backfill] = field(default_factory=dict)

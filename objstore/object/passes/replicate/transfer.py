@@ -75,7 +75,7 @@ class ObjectTransfers:
     calls: ReplicateCalls
     in_band: SsyncSender
     threads: DeviceThreads
-    rsync: RsyncPush | None = None
+    rsync: RsyncPush | None
     region_of_here: int | None = None
     small: SmallTransferLimits = SmallTransferLimits()
     bandwidth_kb_s: int = 0
