@@ -18,7 +18,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import ClassVar
 
 from objstore.config.settings import decimal, setting
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
@@ -26,9 +25,8 @@ from objstore.daemon.audit_cycle import AuditCycle, AuditCycles, ScanCursor, by_
 from objstore.daemon.audit_record import DAY_S, VERIFY_DAYS
 from objstore.daemon.database_formats import FormatUpkeep
 from objstore.daemon.pace import Pacer
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, any_of
 from objstore.daemon.recon import QUARANTINED_ITEMS
-from objstore.daemon.rest import RestRule, any_of
 from objstore.daemon.settings import AuditorSettings, Rate
 from objstore.db import attributes, on_disk
 from objstore.db.connection import Busy, identity_of, is_read_failure
@@ -80,7 +78,7 @@ class _DriveScan:
 
 
 @dataclass(slots=True)
-class DatabaseAuditor:
+class DatabaseAuditor(Pass[DatabaseAuditJob]):
     """The Pass of the account auditor and the container auditor. `verify_s` is verify_days in seconds.
 
     has_peers: Returns whether a database has more than one replica.
@@ -95,7 +93,7 @@ class DatabaseAuditor:
     clock: Clock = field(default_factory=SystemClock)
     formats: FormatUpkeep | None = None
     has_peers: Callable[[], bool] = lambda: True
-    rest_rule: ClassVar = RestRule(any_of(), is_periodic=True)
+    rest_rule = RestRule(any_of(), is_periodic=True)
     _set_aside: int = field(default=0, init=False)
     _cycles: AuditCycles = field(init=False)
     _scans: dict[str, _DriveScan] = field(default_factory=dict, init=False)

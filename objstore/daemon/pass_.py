@@ -18,9 +18,9 @@ Every pass follows these rules:
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Protocol, TypeVar, runtime_checkable
+from typing import ClassVar, NamedTuple, Protocol, TypeVar
 
 from objstore.daemon.pace import DueTime
 
@@ -94,7 +94,6 @@ def due_order(job: PassJob) -> float:
 
 
 J = TypeVar("J", bound=PassJob)
-FoundJob = TypeVar("FoundJob", bound=PassJob, covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,13 +113,39 @@ class PassReport:
     is_interrupted: bool = False
 
 
+class RestRule(NamedTuple):
+    """When a pass may rest.
+
+    is_work: Returns whether a job with these counters has changed something, or has left something to do.
+    is_periodic: Whether its work does not follow from recent changes, so that it needs no last pass.
+    """
+
+    is_work: Callable[[Counts], bool]
+    is_periodic: bool = False
+
+
+def all_but(*idle: str) -> Callable[[Counts], bool]:
+    """Returns the test by which every other counter shows work."""
+    return lambda counts: any(count and name not in idle for name, count in counts.items())
+
+
+def any_of(*names: str) -> Callable[[Counts], bool]:
+    """Returns the test by which only these counters and failures show work."""
+    return lambda counts: any(map(counts.get, (*names, FAILURES)))
+
+
+EVERY_JOB = RestRule(lambda counts: True)
+
+
 class Pass(Protocol[J]):
     """One kind of background work.
 
     name: The daemon's name in commands, logs and `ps`, such as "object-updater".
+    rest_rule: When the daemon may rest (rest.py).
     """
 
     name: str
+    rest_rule: ClassVar[RestRule] = EVERY_JOB
 
     def jobs(self, scope: PassScope) -> Iterator[J]:
         """Yields all current jobs, the most urgent first."""
@@ -137,15 +162,14 @@ class Pass(Protocol[J]):
         """
         ...
 
-
-@runtime_checkable
-class MultiStagePass(Protocol[FoundJob]):
-    """A Pass whose jobs can produce further jobs, as a comparison of replicas does."""
-
-    def further_jobs(self) -> Iterator[FoundJob]:
-        """Yields the jobs that earlier jobs have produced.
+    def further_jobs(self) -> Iterator[J]:
+        """Yields the jobs that earlier jobs have produced, as a comparison of replicas does.
 
         The runner calls it after all jobs have run, under the same rules as jobs(), and repeats until it yields
         nothing.
         """
-        ...
+        return iter(())
+
+    def next_due_s(self, report: PassReport) -> float:
+        """Returns the Unix time at which a rest must end, or infinity for midnight. It may send requests."""
+        return math.inf

@@ -1,6 +1,6 @@
 """Suspends a daemon while its cluster is idle, so that the drives can sleep. See doc/decisions/0086-idle-drives.md.
 
-A pass takes part by having a RestRule. It then makes a last pass when the cluster has become idle, and rests until
+A daemon makes a last pass when the cluster has become idle, and rests until
 there is activity (activity.py), until a time that it names, or until the next midnight UTC. All periodic work thus runs
 in one stretch each day. A job that finds work counts as activity, so repairs keep all daemons of the cluster running.
 """
@@ -10,12 +10,12 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from dataclasses import replace
-from typing import NamedTuple, Protocol, TypeVar, runtime_checkable
+from typing import Any, TypeVar
 
 from objstore.daemon.activity import NodeActivity
 from objstore.daemon.audit_record import DAY_S
 from objstore.daemon.pace import DueTime
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport
+from objstore.daemon.pass_ import Counts, Pass, PassJob, PassReport
 from objstore.runtime.clock import Clock
 
 J = TypeVar("J", bound=PassJob)
@@ -27,49 +27,10 @@ _CLOCK_CHECK_S = 60.0
 """A resting daemon looks at the wall clock this often, because the monotonic one stops while a machine sleeps."""
 
 
-class RestRule(NamedTuple):
-    """When a pass may rest.
-
-    is_work: Returns whether a job with these counters has changed something, or has left something to do.
-    is_periodic: Whether its work does not follow from recent changes, so that it needs no last pass.
-    """
-
-    is_work: Callable[[Counts], bool]
-    is_periodic: bool = False
-
-
-def all_but(*idle: str) -> Callable[[Counts], bool]:
-    """Returns the test by which every other counter shows work."""
-    return lambda counts: any(count and name not in idle for name, count in counts.items())
-
-
-def any_of(*names: str) -> Callable[[Counts], bool]:
-    """Returns the test by which only these counters and failures show work."""
-    return lambda counts: any(map(counts.get, (*names, FAILURES)))
-
-
-EVERY_JOB = RestRule(lambda counts: True)
-
-
-@runtime_checkable
-class RestingPass(Protocol):
-    @property
-    def rest_rule(self) -> RestRule: ...
-
-
-@runtime_checkable
-class ScheduledPass(Protocol):
-    """A RestingPass with work that may become due before the next midnight."""
-
-    def next_due_s(self, report: PassReport) -> float:
-        """Returns the Unix time by which the pass must run again, or infinity. It may send requests."""
-        ...
-
-
 class PassRest:
     """The rest of one runner."""
 
-    def __init__(self, the_pass: RestingPass, activity: NodeActivity, interval_s: float, clock: Clock) -> None:
+    def __init__(self, the_pass: Pass[Any], activity: NodeActivity, interval_s: float, clock: Clock) -> None:
         self.activity = activity
         self._pass = the_pass
         self._interval_s = interval_s
@@ -129,7 +90,7 @@ class PassRest:
     ) -> bool:
         """Returns False if activity has ended the rest."""
         now = DueTime.now(self._clock)
-        due_s = self._pass.next_due_s(report) if isinstance(self._pass, ScheduledPass) else math.inf
+        due_s = self._pass.next_due_s(report)
         left_s = min(next_midnight_s(report.started_s) - now.wall_s, DAY_S, max(due_s - now.wall_s, pause_s))
         end = now.plus(max(left_s, pause_s if self._interval_s > DAY_S else 0.0))
         announce(end.wall_s)

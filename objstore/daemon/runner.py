@@ -50,8 +50,8 @@ from objstore.daemon.backlog import Backlog
 from objstore.daemon.failure_history import FailureHistory, PassFailure
 from objstore.daemon.metric_names import job_metrics
 from objstore.daemon.pace import DueTime, Pacer
-from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, MultiStagePass, Pass, PassJob, PassReport, PassScope
-from objstore.daemon.rest import HURRIED_INTERVAL_MAX_S, PassRest, RestingPass
+from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, Pass, PassJob, PassReport, PassScope
+from objstore.daemon.rest import HURRIED_INTERVAL_MAX_S, PassRest
 from objstore.daemon.settings import Rate, kind_of
 from objstore.daemon.totals import Totals
 from objstore.daemon.worker_share import WorkerShare, cleared_entries, merged_report
@@ -173,7 +173,7 @@ class Runner(Generic[J]):
 
     def run_forever(self, scope: PassScope = EVERYTHING, activity: NodeActivity | None = None) -> None:
         """Runs passes until stop() is called. Without `activity`, the daemon never rests."""
-        if activity is not None and isinstance(self._pass, RestingPass):
+        if activity is not None:
             self._rest = PassRest(self._pass, activity, self._schedule.interval_s, self._clock)
             activity.subscribe(self._end_pause)
         if activity is not None and self._may_hurry:
@@ -259,7 +259,7 @@ class Runner(Generic[J]):
         """Runs all jobs, unless the runner is stopping. Returns whether job discovery was complete."""
         pace = Pacer(self._schedule.rate.per_second)
         is_discovered = self._run_discovered(lambda: self._pass.jobs(scope), pace, tally)
-        while is_discovered and isinstance(self._pass, MultiStagePass):
+        while is_discovered:
             before = tally.job_count
             is_discovered = self._run_discovered(self._pass.further_jobs, pace, tally)
             if tally.job_count == before:

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 
-from objstore.daemon.pass_ import Counts, PassJob, PassReport, PassScope
+from objstore.daemon.pass_ import Counts, Pass, PassJob, PassReport, PassScope
 from objstore.daemon.runner import Runner, Schedule
 from objstore.daemon.worker_share import WorkerShare
 from objstore.runtime import green
@@ -14,7 +14,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.telemetry.statsd import Statsd
 
 
-class ListedPass:
+class ListedPass(Pass[PassJob]):
     """A pass with given jobs and a given action. It records events in drawn_by, ran, running_most and reports."""
 
     name = "object-tester"

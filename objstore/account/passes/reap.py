@@ -20,7 +20,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import ClassVar, NamedTuple
+from typing import NamedTuple
 
 from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.reap_plan import is_reaped_locally, targets_for_replica
@@ -36,8 +36,7 @@ from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.policy import Policies, Policy
 from objstore.core.uploads import bucket_of
 from objstore.daemon.context import DaemonContext
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import EVERY_JOB
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope
 from objstore.db.account.reaper_queries import DeletedAccount, containers_of, deleted_account
 from objstore.db.location import Location
 from objstore.db.scanner import DatabaseScanner
@@ -110,7 +109,7 @@ class _Progress:
 
 
 @dataclass(slots=True)
-class AccountReaper:
+class AccountReaper(Pass[ReapContainerJob | UnreadableAccountJob]):
     """The Pass of the account-reaper.
 
     addresses, port: They identify this node's drives in the account ring.
@@ -128,7 +127,6 @@ class AccountReaper:
     delay_s: float = 0.0
     warn_after_s: float = 2_592_000.0
     name: str = "account-reaper"
-    rest_rule: ClassVar = EVERY_JOB
     _progress: dict[tuple[str, str], _Progress] = field(default_factory=dict, init=False)
     _existence: dict[str, Existence] = field(default_factory=dict, init=False)
     _deleted: DatabaseScanner[DeletedAccount | None] = field(init=False)

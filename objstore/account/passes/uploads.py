@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import ClassVar, NamedTuple
+from typing import NamedTuple
 
 from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.uploads_settings import AccountUploadReaperSettings
@@ -41,8 +41,7 @@ from objstore.core.uploads import (
 from objstore.daemon import recon
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.orphans import OrphanTimes
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
 from objstore.db.account.reaper_queries import containers_of, live_account
 from objstore.db.location import Location
 from objstore.http.wsgi.internal_client import InternalClient
@@ -94,7 +93,7 @@ class _Turn(NamedTuple):
 
 
 @dataclass(slots=True)
-class AccountUploadReaper:
+class AccountUploadReaper(Pass[ReapUploads | UnreadableAccountJob]):
     """The Pass of the account-upload-reaper.
 
     addresses, port: They identify this node's drives in the account ring.
@@ -110,7 +109,7 @@ class AccountUploadReaper:
     clock: Clock
     abandoned_s: float = 0.0
     name: str = "account-upload-reaper"
-    rest_rule: ClassVar = RestRule(all_but("needed", "orphaned"), is_periodic=True)
+    rest_rule = RestRule(all_but("needed", "orphaned"), is_periodic=True)
     orphans: OrphanTimes = field(default_factory=OrphanTimes)
     _markers: dict[str, str] = field(default_factory=dict, init=False)
 

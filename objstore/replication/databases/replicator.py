@@ -35,15 +35,25 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import ClassVar, Protocol
+from typing import Protocol
 
 from objstore.consistency.sync_state import STALE_PARTITIONS
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import DEFERRED, FAILURES, UNDELIVERED, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import (
+    DEFERRED,
+    FAILURES,
+    UNDELIVERED,
+    Counts,
+    Pass,
+    PassJob,
+    PassReport,
+    PassScope,
+    RestRule,
+    all_but,
+)
 from objstore.db import damage, losses, on_disk
 from objstore.db.database import Database, Databases
 from objstore.db.location import Location
@@ -196,7 +206,7 @@ class ReplicationHooks(Protocol):
 
 
 @dataclass(slots=True)
-class DatabaseReplicator:
+class DatabaseReplicator(Pass[ReplicateJob]):
     """The Pass of the account replicator and the container replicator.
 
     ring: Returns the current ring. It is called for every job.
@@ -220,7 +230,7 @@ class DatabaseReplicator:
     memory: Path | None = None
     catching_up: Backfill | None = None
     tracker: HorizonTracker | None = None
-    rest_rule: ClassVar = RestRule(all_but("unchanged", "skipped", "equal", "success", "no_change"))
+    rest_rule = RestRule(all_but("unchanged", "skipped", "equal", "success", "no_change"))
     _agreements: dict[str, InSyncCache] = field(default_factory=dict, init=False)
     _cached_ring: Ring | None = field(default=None, init=False)
     _surveyed_s: dict[str, float] = field(default_factory=dict, init=False)

@@ -6,8 +6,8 @@ import pytest
 from objstore.daemon.activity import ACTIVE_S, NodeActivity
 from objstore.daemon.audit_record import DAY_S
 from objstore.daemon.pace import DueTime
-from objstore.daemon.pass_ import PassJob, PassReport
-from objstore.daemon.rest import PassRest, RestRule, all_but, any_of
+from objstore.daemon.pass_ import PassJob, PassReport, RestRule, all_but, any_of
+from objstore.daemon.rest import PassRest
 from objstore.runtime.disk import wake_stamps
 from tests.support.clock import SimClock
 

@@ -13,8 +13,7 @@ from objstore.daemon import runner as runner_module
 from objstore.daemon.activity import NodeActivity
 from objstore.daemon.backlog import Backlog
 from objstore.daemon.interleave import interleaved
-from objstore.daemon.pass_ import EVERYTHING, PassJob, PassScope
-from objstore.daemon.rest import EVERY_JOB
+from objstore.daemon.pass_ import EVERY_JOB, EVERYTHING, PassJob, PassScope
 from objstore.daemon.runner import BACK_OFF_MAX_S, BACKLOG, PAUSE_MIN_S, Runner, Schedule, pause_s
 from objstore.daemon.settings import Rate
 from objstore.runtime import green

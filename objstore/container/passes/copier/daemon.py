@@ -10,7 +10,6 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
-from typing import ClassVar
 
 from objstore.config.settings import reads
 from objstore.config.site import SiteFile
@@ -25,9 +24,8 @@ from objstore.core.bucket_replication.targets import ReplicationTarget
 from objstore.core.hashing import HashSecrets
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.node_share import member, members_of, own_member
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
 from objstore.daemon.replication_lags import REPLICATED_BUCKETS, ReplicationLag
-from objstore.daemon.rest import RestRule, all_but
 from objstore.db.location import CONTAINERS, Location
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_layer.replicas.source import SOURCE_FILTERS
@@ -90,14 +88,14 @@ class ReplicaPlaces:
 
 
 @dataclass(slots=True)
-class ContainerCopier:
+class ContainerCopier(Pass[PassJob]):
     """The Pass of objstore-container-copier. `build` creates the node, on the event loop."""
 
     settings: ContainerCopierSettings
     build: Callable[[], CopierNode]
     clock: Clock
     name: str = "container-copier"
-    rest_rule: ClassVar = RestRule(all_but("checks"))
+    rest_rule = RestRule(all_but("checks"))
     _node: CopierNode | None = field(default=None, init=False)
     _coordinating: green.Task | None = field(default=None, init=False)
     _lags: list[ReplicationLag] = field(default_factory=list, init=False)

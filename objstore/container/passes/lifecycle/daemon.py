@@ -15,7 +15,7 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import ClassVar, NamedTuple
+from typing import NamedTuple
 
 from objstore.config.settings import reads
 from objstore.config.site import SiteFile
@@ -42,8 +42,7 @@ from objstore.core.snapshots import SNAPSHOTS_PREFIX
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.version_names import BACKDATE_MAX_S
 from objstore.daemon.context import DaemonContext
-from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, Pass, PassReport, PassScope, RestRule, all_but
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
@@ -81,7 +80,7 @@ class _LastScan(NamedTuple):
 
 
 @dataclass(slots=True)
-class ContainerLifecycle:
+class ContainerLifecycle(Pass[LifecycleJob]):
     """The Pass of objstore-container-lifecycle.
 
     peers: A client of the container servers.
@@ -95,7 +94,7 @@ class ContainerLifecycle:
     clock: Clock
     now_s: Callable[[], float]
     name: str = "container-lifecycle"
-    rest_rule: ClassVar = RestRule(all_but("buckets", SCANNED, OTHER_TAGS, PROTECTED, UNREPLICATED))
+    rest_rule = RestRule(all_but("buckets", SCANNED, OTHER_TAGS, PROTECTED, UNREPLICATED))
     _running: dict[ApplyLifecycle, BucketScan] = field(default_factory=dict, init=False)
     _last: dict[ApplyLifecycle, _LastScan] = field(default_factory=dict, init=False)
     _sweeps: dict[ApplyLifecycle, BodySweep] = field(default_factory=dict, init=False)

@@ -12,7 +12,6 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import ClassVar
 
 from objstore.config.settings import reads
 from objstore.container.passes.move.scan import MoveScan
@@ -25,8 +24,7 @@ from objstore.daemon.context import DaemonContext
 from objstore.daemon.move_reports import BUCKET_MOVES, MoveReport
 from objstore.daemon.node_share import TAKEOVER_S
 from objstore.daemon.pace import Pacer
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import EVERY_JOB
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.container import sync_links
 from objstore.db.container.broker import KIND, ContainerBroker
@@ -80,7 +78,7 @@ class _Work:
 
 
 @dataclass(slots=True)
-class ContainerMover:
+class ContainerMover(Pass[MoveJob]):
     """The Pass of objstore-container-mover.
 
     addresses, port: They identify this node's drives in the container ring.
@@ -98,7 +96,6 @@ class ContainerMover:
     policies: Policies
     clock: Clock
     name: str = "container-mover"
-    rest_rule: ClassVar = EVERY_JOB
     _work: dict[str, _Work] = field(default_factory=dict, init=False)
     _reports: dict[str, MoveReport] = field(default_factory=dict, init=False)
     _has_reported: bool = field(default=True, init=False)

@@ -17,7 +17,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import ClassVar
 
 from objstore.config.settings import reads
 from objstore.container.passes.notify.abandoned import remove_abandoned
@@ -30,8 +29,7 @@ from objstore.core.events.targets import EventTarget
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.event_backlogs import EVENT_TARGETS, EventBacklog
 from objstore.daemon.node_share import NodeShares
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
 from objstore.http.wsgi.internal_client import InternalClient
@@ -76,7 +74,7 @@ class _Worker:
 
 
 @dataclass(slots=True)
-class ContainerNotifier:
+class ContainerNotifier(Pass[PassJob]):
     """The Pass of objstore-container-notifier.
 
     node: This node's name in reports.
@@ -91,7 +89,7 @@ class ContainerNotifier:
     connect: Callable[[EventTarget], EventSender]
     clock: Clock
     name: str = "container-notifier"
-    rest_rule: ClassVar = RestRule(all_but("checks"))
+    rest_rule = RestRule(all_but("checks"))
     _workers: dict[str, _Worker] = field(default_factory=dict, init=False)
     _first_seen_s: dict[str, float] = field(default_factory=dict, init=False)
     _backlogs: list[EventBacklog] = field(default_factory=list, init=False)

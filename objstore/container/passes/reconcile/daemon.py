@@ -47,8 +47,7 @@ from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_process
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
 from objstore.db.container.misplaced import QUEUE_ACCOUNT
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus, is_success
@@ -109,7 +108,7 @@ class ContainerPolicies:
         )
 
 
-class ContainerReconciler:
+class ContainerReconciler(Pass[ReconcileJob]):
     """The Pass of objstore-container-reconciler.
 
     rank(entry name): Returns the number of nodes that precede this one in responsibility for an entry.

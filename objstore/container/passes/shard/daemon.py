@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import ClassVar
 
 from objstore.config.settings import reads
 from objstore.container.passes.shard import planning
@@ -23,8 +22,7 @@ from objstore.core.entry_bounds import routing_name
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
-from objstore.daemon.pass_ import DEFERRED, FAILURES, Counts, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import DEFERRED, FAILURES, Counts, Pass, PassReport, PassScope, RestRule, all_but
 from objstore.daemon.sharding_reports import SHARD_CHANGES, ShardingReport
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
@@ -71,7 +69,7 @@ class _Work:
 
 
 @dataclass(slots=True)
-class ContainerSharder:
+class ContainerSharder(Pass[ShardJob]):
     """The Pass of objstore-container-sharder."""
 
     settings: ContainerSharderSettings
@@ -79,7 +77,7 @@ class ContainerSharder:
     steps: ShardSteps
     clock: Clock
     name: str = "container-sharder"
-    rest_rule: ClassVar = RestRule(all_but())
+    rest_rule = RestRule(all_but())
     _work: dict[str, _Work] = field(default_factory=dict, init=False)
     _visited: set[str] = field(default_factory=set, init=False)
     _reports: list[ShardingReport] = field(default_factory=list, init=False)

@@ -14,7 +14,6 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import ClassVar
 
 from objstore.config.settings import reads
 from objstore.config.sync_realms import LiveRealms
@@ -30,8 +29,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.sync_realms import Realms
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import EVERY_JOB
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.container.shards import is_root
@@ -73,7 +71,7 @@ ShareOf = Callable[[str, str], SyncShare | None]
 
 
 @dataclass(slots=True)
-class ContainerSyncDaemon:
+class ContainerSyncDaemon(Pass[SyncJob]):
     """The Pass of objstore-container-sync.
 
     realms: Returns the current realms.
@@ -92,7 +90,6 @@ class ContainerSyncDaemon:
     clock: Clock
     memory: SyncProgressCache = field(default_factory=SyncProgressCache)
     name: str = "container-sync"
-    rest_rule: ClassVar = EVERY_JOB
     is_misplaced: Callable[[Location], bool] = lambda location: False
     _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
 

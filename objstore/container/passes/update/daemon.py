@@ -24,7 +24,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import ClassVar
 
 from objstore.config.settings import reads
 from objstore.container.account_update import update_of
@@ -46,8 +45,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.daemon import recon
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.interleave import interleaved
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
 from objstore.db import damage, on_disk
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.container import acknowledged
@@ -117,7 +115,7 @@ UpdateJob = ReportContainer | ReportContainers | UnreadableContainersJob
 
 
 @dataclass(slots=True)
-class ContainerUpdater:
+class ContainerUpdater(Pass[UpdateJob]):
     """The Pass of the container-updater.
 
     ring: Returns the current account ring.
@@ -143,7 +141,7 @@ class ContainerUpdater:
     is_handoff: Callable[[str, int], bool] = lambda device, partition: False
     rank: Callable[[str, int], int] = lambda device, partition: 0
     name: str = "container-updater"
-    rest_rule: ClassVar = RestRule(all_but("no_changes", "asked", "again"))
+    rest_rule = RestRule(all_but("no_changes", "asked", "again"))
     is_strong: bool = False
     shards: ShardUpkeep | None = None
     late_objects: LateObjects | None = None

@@ -43,8 +43,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.daemon.audit_cycle import AuditCycles, by_due_time
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pace import DueTime, Pacer
-from objstore.daemon.pass_ import FAILURES, Counts, PassReport, PassScope
-from objstore.daemon.rest import RestRule, any_of
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassReport, PassScope, RestRule, any_of
 from objstore.object.passes.audit.jobs import AuditMode, AuditorJob, ExtentAuditJob, PartitionAuditJob, SweepJob
 from objstore.object.passes.audit.reading import ChecksumReader, read_small
 from objstore.object.passes.audit.scans import PolicyScans
@@ -94,7 +93,7 @@ SWEPT, UNPROTECTED = "swept_temporaries", "without_block_checksums"
 _log = logging.getLogger("objstore.object.auditor")
 
 
-class ObjectAuditor:
+class ObjectAuditor(Pass[AuditorJob]):
     """The Pass of the object auditor."""
 
     name = "object-auditor"

@@ -37,8 +37,7 @@ from objstore.core.events.rules import NOTIFICATIONS
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_process
 from objstore.daemon.pace import Pacer
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import ENTRY_TERMS, EntryTerms
@@ -118,7 +117,7 @@ class _Home(NamedTuple):
     read_s: float
 
 
-class ObjectExpirer:
+class ObjectExpirer(Pass[ExpireJob]):
     """The Pass of the object expirer.
 
     rank: Returns the number of nodes that precede this one for a queue container (daemon/node_share.py).

@@ -22,14 +22,24 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import ClassVar, NamedTuple
+from typing import NamedTuple
 
 from objstore.core.change_tokens import is_same
 from objstore.core.errors import DeviceUnavailable, DomainError
 from objstore.core.policy import policy_directory
 from objstore.daemon import recon
-from objstore.daemon.pass_ import DEFERRED, FAILURES, UNDELIVERED, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import (
+    DEFERRED,
+    FAILURES,
+    UNDELIVERED,
+    Counts,
+    Pass,
+    PassJob,
+    PassReport,
+    PassScope,
+    RestRule,
+    all_but,
+)
 from objstore.object.passes.drive_jobs import (
     ObjectBackfillJob,
     UnavailableDriveJob,
@@ -125,7 +135,7 @@ class _EqualPartition(NamedTuple):
 
 
 @dataclass
-class ObjectReconstructor:
+class ObjectReconstructor(Pass[ReconstructJob]):
     """The Pass of the object reconstructor.
 
     backfills: The backfill of each erasure-coded policy, by its index.
@@ -145,7 +155,7 @@ class ObjectReconstructor:
     random: random.Random = field(default_factory=random.Random)
     name: str = NAME
     tracker: HorizonTracker | None = None
-    rest_rule: ClassVar = RestRule(all_but("unchanged", "hashmatch", "surveyed"))
+    rest_rule = RestRule(all_but("unchanged", "hashmatch", "surveyed"))
 
     def __post_init__(self) -> None:
         self._leftovers = LeftoverFiles()

@@ -26,13 +26,22 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from itertools import product
 from pathlib import Path
-from typing import ClassVar
 
 from objstore.core.change_tokens import is_same
 from objstore.core.errors import DeviceUnavailable, DomainError
 from objstore.core.policy import Policies
-from objstore.daemon.pass_ import DEFERRED, FAILURES, UNDELIVERED, Counts, PassJob, PassReport, PassScope
-from objstore.daemon.rest import RestRule, all_but
+from objstore.daemon.pass_ import (
+    DEFERRED,
+    FAILURES,
+    UNDELIVERED,
+    Counts,
+    Pass,
+    PassJob,
+    PassReport,
+    PassScope,
+    RestRule,
+    all_but,
+)
 from objstore.object.passes.drive_jobs import (
     ObjectBackfillJob,
     UnavailableDriveJob,
@@ -130,7 +139,7 @@ class HandoffOptions:
 
 
 @dataclass
-class ObjectReplicator:
+class ObjectReplicator(Pass[ReplicateJob]):
     """The Pass of the object replicator.
 
     random: Shuffles the partitions, so that two nodes do not process them in step.
@@ -154,7 +163,7 @@ class ObjectReplicator:
     memory: Path | None = None
     catching_up: Mapping[int, Backfill] = field(default_factory=dict)
     name: str = "object-replicator"
-    rest_rule: ClassVar = RestRule(all_but("attempted", "success", "hashmatch", STEPS))
+    rest_rule = RestRule(all_but("attempted", "success", "hashmatch", STEPS))
     fs: Fs = field(default_factory=Fs)
     tracker: HorizonTracker | None = None
     sweeps: Mapping[int, MarkerSweep] = field(default_factory=dict)

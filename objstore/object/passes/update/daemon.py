@@ -15,7 +15,6 @@ import uuid
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import ClassVar
 
 from objstore.config.settings import reads
 from objstore.core.errors import DeviceUnavailable
@@ -24,9 +23,8 @@ from objstore.core.policy import Policies
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.interleave import interleaved
 from objstore.daemon.pace import Pacer
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
 from objstore.daemon.recon import QUARANTINED_ITEMS
-from objstore.daemon.rest import RestRule, all_but
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
@@ -120,7 +118,7 @@ class UpdaterLimits:
 
 
 @dataclass(slots=True)
-class ObjectUpdater:
+class ObjectUpdater(Pass[UpdateJob]):
     """The Pass of the object updater.
 
     ring: Returns the current container ring.
@@ -139,7 +137,7 @@ class ObjectUpdater:
     fs: Fs = field(default_factory=Fs)
     queue: ExpiryQueue | None = None
     name: str = "object-updater"
-    rest_rule: ClassVar = RestRule(all_but("resent"))
+    rest_rule = RestRule(all_but("resent"))
     part_power: Callable[[int], int | None] = lambda policy_index: None
     resender: RowResender | None = None
     outlived: OutlivedWrites | None = None
