@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 import pytest
 
-if TYPE_CHECKING:
-    from objstore.testing import TemporaryStore
+lazy from objstore.testing import TemporaryStore, temporary_store
 
 
 def _store() -> Iterator[TemporaryStore]:
     """A running objstore with the attributes endpoint, access_key, secret_key, boto3_arguments and environ."""
-    from objstore.testing import temporary_store
-
     with temporary_store() as store:
         yield store
 

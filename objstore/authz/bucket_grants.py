@@ -11,11 +11,10 @@ earlier release takes them for ordinary groups, which grant nothing. Bucket name
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import TYPE_CHECKING
 from urllib.parse import quote, unquote
 
-if TYPE_CHECKING:
-    from objstore.authz.operation import Operation, S3Request
+lazy from objstore.authz.operation import Operation, S3Request
+lazy from objstore.authz.s3_acl import PRIVATE, grants_only_bucket_owner
 
 READ, WRITE = ".read:", ".write:"
 PREFIXES = (READ, WRITE)
@@ -80,8 +79,5 @@ def allowing_grant(groups: Collection[str], operation: Operation, s3: S3Request 
 
 def _is_private_acl(headers: Mapping[str, str], account: str) -> bool:
     """Returns whether an upload's ACL opens the object to no one. Some clients send such an ACL with every upload."""
-    # The import is deferred, because client commands load this module to read the users, and need no policies.
-    from objstore.authz.s3_acl import PRIVATE, grants_only_bucket_owner
-
     has_grants = any(key.startswith("HTTP_X_AMZ_GRANT_") for key in headers)
     return (not has_grants and headers.get("HTTP_X_AMZ_ACL") == PRIVATE) or grants_only_bucket_owner(headers, account)

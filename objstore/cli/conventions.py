@@ -18,6 +18,7 @@ from collections.abc import Callable, Collection, Iterable
 from functools import partial, update_wrapper
 from types import ModuleType
 from typing import Any, NoReturn
+lazy import difflib
 
 from objstore.cli.commands import Command, separate_actions
 from objstore.cli.default_cluster import add_cluster_option
@@ -107,8 +108,6 @@ def shown_actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
 
 def suggestion(word: str, known: Iterable[str]) -> str:
     """Returns "; did you mean X?" with the known word that is nearest to a mistyped one, or ""."""
-    import difflib  # The import is deferred, because only a mistake needs it.
-
     by_text = {each.lstrip("-"): each for each in known}
     near = difflib.get_close_matches(word.lstrip("-").lower(), by_text, 1)
     return "".join(f"; did you mean {by_text[each]}?" for each in near)

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import socket
-from typing import TYPE_CHECKING
 
 from objstore.runtime.net.listen import Address, format_address, local_host
 from objstore.runtime.net.server_certificate import UnusableCertificate, read_certificate
-
-if TYPE_CHECKING:
-    from objstore.cluster.local.servers import ServerFile
+lazy from objstore.cluster.local.servers import ServerFile
 
 
 def endpoint(server: ServerFile) -> str:

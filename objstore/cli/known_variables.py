@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from objstore.cli.environment import OF_SERVICE
+lazy from objstore.cli.cluster import init, up
 
 _PREFIX = "OBJSTORE_"
 _NAMES = """
@@ -37,9 +38,6 @@ def unknown_variables(environ: Mapping[str, str]) -> Iterator[str]:
 
 
 def _of_options() -> set[str]:
-    # These imports are deferred, because they load all servers.
-    from objstore.cli.cluster import init, up
-
     found = {"--json"}  # The conventions add it to every command.
     for command in (init, up):
         parser = argparse.ArgumentParser()

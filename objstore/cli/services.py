@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from typing import TextIO
 
 from objstore.cli.terminal import USAGE
+lazy from objstore.cli.daemon import run_daemon
+lazy from objstore.cli.server import run_server
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,13 +32,8 @@ class ServiceCommand:
         environ: Mapping[str, str] | None = None,
     ) -> int:
         """Runs the server or daemon and returns the exit code."""
-        # The imports are late so that a server does not load the code of the daemons.
         if self.is_daemon:
-            from objstore.cli.daemon import run_daemon
-
             return run_daemon(self.name, argv, stdout, stderr, environ)
-        from objstore.cli.server import run_server
-
         return run_server(self.name, argv, stdout, stderr, environ)
 
 

@@ -12,6 +12,7 @@ from objstore.config.site import ACTIVE, SitePairing
 from objstore.config.site_roles import SiteRole, is_superseded
 from objstore.http.status import HTTPStatus
 from objstore.runtime import green
+lazy from objstore.client.site_messages import NoSiteReply, send
 
 WAIT_S = 5.0
 """The longest time that the first change waits for the other site."""
@@ -40,9 +41,6 @@ class SiteRoleCheck:
         return (pairing.id, pairing.epoch) == self._superseded
 
     def _ask(self, pairing: SitePairing, delay_s: float) -> None:
-        # Imported here, because most clusters have no second site, and the cipher's library is large.
-        from objstore.client.site_messages import NoSiteReply, send
-
         green.sleep(delay_s)
         give_up_s = time.monotonic() + WAIT_S
         while (left_s := give_up_s - time.monotonic()) > 0:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Protocol
+lazy from importlib.metadata import entry_points
 
 from objstore.config.settings import Settings
 
@@ -86,9 +87,6 @@ class Factories:
 @lru_cache(maxsize=1)
 def installed() -> Factories:
     """Returns the factories of this distribution."""
-    # The import is deferred, because it is slow, and client commands only parse `use` values.
-    from importlib.metadata import entry_points
-
     groups = {}
     for group in (APP_GROUP, FILTER_GROUP, DAEMON_GROUP):
         points = entry_points(group=group)

@@ -18,6 +18,8 @@ from typing import Protocol, TypeAlias
 from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
 
+lazy from objstore.runtime.concurrency.time_slice import TimeSlice
+
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 NODES_MAX = 125_000
@@ -104,9 +106,6 @@ def _slices(body: bytes) -> Iterator[bytes]:
     if len(body) <= _SLICE_BYTES:
         yield body
         return
-    # The import is deferred, because it loads eventlet, which client commands need for nothing else.
-    from objstore.runtime.concurrency.time_slice import TimeSlice
-
     turns = TimeSlice()
     for start in range(0, len(body), _SLICE_BYTES):
         yield body[start : start + _SLICE_BYTES]

@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from objstore.client.site_role_check import SiteRoleCheck
 from objstore.cluster.directory import ClusterDirectory
@@ -29,10 +29,11 @@ from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.runtime import green
 from objstore.runtime.process.worker import Program, Worker
-
-if TYPE_CHECKING:
-    from objstore.admin.site.store import SiteStore
-    from objstore.node.site_refusals import SiteRefusal, SiteRefusals
+lazy from objstore.admin.site import operations, rounds, store
+lazy from objstore.admin.site.follower import SiteFollower
+lazy from objstore.admin.site.store import SiteStore
+lazy from objstore.client import site_messages
+lazy from objstore.node.site_refusals import SiteRefusal, SiteRefusals
 
 _READS = frozenset({"GET", "HEAD", "OPTIONS"})
 _CONVERSIONS = frozenset(f"{CONVERT}={each}" for each in (*FORMATS, STATE))
@@ -87,15 +88,11 @@ class SiteGuard:
 
     @cached_property
     def _refusals(self) -> SiteRefusals:
-        from objstore.node.site_refusals import SiteRefusals
-
         return SiteRefusals(self._app, self._ini)
 
     def _answer(self, environ: Environ, pairing: SitePairing) -> Response:
         if not pairing.secret:
             return Response(HTTPStatus.FORBIDDEN)
-        from objstore.client import site_messages
-
         length = environ.get("CONTENT_LENGTH") or ""
         if not (length.isdigit() and len(length) < 9 and int(length) <= site_messages.REQUEST_BYTES_MAX):
             return Response(HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
@@ -110,9 +107,6 @@ class SiteGuard:
         return Response(HTTPStatus.OK, {"content-type": "application/octet-stream"}, body)
 
     def _sealed_reply(self, pairing: SitePairing, request: dict[str, Any]) -> bytes:
-        from objstore.admin.site import operations, rounds, store
-        from objstore.client import site_messages
-
         try:
             self._store = self._store or store.SiteStore(self._directory)
             reply = operations.answer(self._store, pairing, request)
@@ -150,8 +144,6 @@ def _is_conversion(environ: Environ) -> bool:
 
 
 def _refusal(pairing: SitePairing) -> SiteRefusal:
-    from objstore.node.site_refusals import SiteRefusal
-
     if pairing.role == STANDBY:
         text = f"This site is a standby, and accepts no changes. Send them to {pairing.other_url}."
         return SiteRefusal(HTTPStatus.FORBIDDEN, "StandbySite", text, "this site is a standby")
@@ -191,8 +183,6 @@ def _follow(directory: ClusterDirectory) -> None:
         green.sleep(_IDLE_S)
         if not (file.current().is_paired or file.current().role == LEAVING):
             continue
-        from objstore.admin.site.follower import SiteFollower
-
         try:
             follower = pool.run(SiteFollower, directory)
             try:

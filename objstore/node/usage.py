@@ -12,15 +12,13 @@ from objstore.middleware.monitoring import usage
 from objstore.middleware.monitoring.activity.feed import RequestFeed
 from objstore.runtime.process import shutdown
 from objstore.runtime.shared_memory import pacing
+lazy from objstore.admin.reports.stored_buckets import cluster_buckets
 
 
 def count_usage(directory: ClusterDirectory, feed: RequestFeed) -> None:
     """Starts counting, unless that is turned off. Call it before the pipeline is built. Raises ConfigError."""
 
     def stored() -> UsageRows:
-        # This import is deferred, because it loads the whole agent protocol.
-        from objstore.admin.reports.stored_buckets import cluster_buckets
-
         return cluster_buckets(directory).sizes
 
     if names_max := load_cluster(directory.etc).usage_names_max:

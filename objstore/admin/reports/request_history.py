@@ -8,6 +8,7 @@ from typing import Any
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.http.telemetry.request_history import HistoryInterval, Minute, merge_histories, read
+lazy from objstore.admin.fan_out import query_other_nodes
 
 STEP = 5
 """The minutes per span in the reports that nodes exchange. Longer spans must be multiples of it."""
@@ -23,9 +24,6 @@ def cluster_day(directory: ClusterDirectory, now_s: float, step: int) -> tuple[l
 
     Raises OSError, or DomainError if the other nodes cannot be determined.
     """
-    # This import is deferred, because it loads the whole agent protocol.
-    from objstore.admin.fan_out import query_other_nodes
-
     others = query_other_nodes(
         directory, lambda client, node: _spans_of(client.report(node, "requests")), RESPONSE_TIMEOUT_S
     )
@@ -35,8 +33,6 @@ def cluster_day(directory: ClusterDirectory, now_s: float, step: int) -> tuple[l
 
 def cluster_hour(directory: ClusterDirectory, now_s: float) -> tuple[list[dict[str, Any]], dict[str, str]]:
     """Returns the last RECENT_MINUTES in spans of one minute, as cluster_day() does for the day."""
-    from objstore.admin.fan_out import query_other_nodes
-
     others = query_other_nodes(
         directory, lambda client, node: _minutes_of(client.report(node, "requests")), RESPONSE_TIMEOUT_S
     )

@@ -20,6 +20,7 @@ from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.inifile import IniEntry
 from objstore.middleware.auth.tempauth.users import GENERATION_LINE, User, option_for, parse_generations, parse_users
 from objstore.runtime.disk.fs import Fs
+lazy from objstore.middleware.auth.tempauth.tokens import fernet_key
 
 TEMPAUTH = "tempauth"
 _TOKEN_KEYS = "fernet_keys"
@@ -135,9 +136,6 @@ class UserFile:
         is_first: Put the key first, where it issues tokens. Otherwise it goes last, where it only decrypts them.
         keep: The number of keys to keep, or 0 for all.
         """
-        # The import is deferred, because it loads cryptography, and client commands only read the users.
-        from objstore.middleware.auth.tempauth.tokens import fernet_key
-
         entries = self._file.entries
         entry = entries.get(_TOKEN_KEYS)
         by_id = next((option for option in entries if option.startswith("fernet_key_")), None)

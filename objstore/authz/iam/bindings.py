@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from objstore.authz.iam.directory import derived_id
 from objstore.authz.iam.grantees import Grantees
@@ -14,10 +14,8 @@ from objstore.authz.namesakes import ID_MARK, generation_name, split_generation
 from objstore.authz.policy.bindings import decode_bindings, encode_bindings
 from objstore.authz.policy.document import ROLE_MARK, principals_of
 from objstore.core.errors import BadRequest
-
-if TYPE_CHECKING:
-    from objstore.authz.iam.directory import IamDirectory, IamIdentity
-    from objstore.authz.iam.service import IdentityService
+lazy from objstore.authz.iam.directory import IamDirectory, IamIdentity
+lazy from objstore.authz.iam.service import IdentityService
 
 _OWN_ACCOUNT = "arn:aws:iam:::"
 

@@ -30,6 +30,8 @@ from objstore.core.errors import DomainError
 from objstore.core.policy import FILE_ENGINE, OFFERED_ENGINES, Policy
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.runtime.process import lock
+lazy from objstore.node.manual_conversion import advance
+lazy from objstore.node.swift_format import convert_to_swift
 
 EXAMPLE = """\
 engines:
@@ -88,9 +90,6 @@ def _run_on_cluster(arguments: argparse.Namespace, terminal: Terminal) -> int:
         progress.say(f"converting the versions of {bucket} to Swift's format")
 
     def convert_buckets(buckets: Sequence[NativeBucket]) -> None:
-        # This import is deferred, because it loads the proxy and its filters.
-        from objstore.node.swift_format import convert_to_swift
-
         convert_to_swift(directory.etc, buckets, on_bucket)
 
     if arguments.engine:
@@ -129,9 +128,6 @@ def _leave_checksums_format(
 
 
 def _run_on_conf(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    # This import is deferred, because it loads the object server's settings and the engines.
-    from objstore.node.manual_conversion import advance
-
     etc = arguments.conf
     policies = _policies(etc, arguments)
     progress = _Progress(policies, terminal, is_quiet=arguments.json)

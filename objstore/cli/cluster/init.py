@@ -25,6 +25,8 @@ from objstore.core.policy import OFFERED_ENGINES, ErasureScheme
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process.expendable import result_of
+lazy from objstore.admin.policies import PolicyAdmin
+lazy from objstore.cli.cluster.policy_view import listing_lines
 
 _DEFAULT = InitPlan()
 _DEV = {"nodes": 1, "replicas": 1, "part_power": 6, "proxy_workers": "1", "node_port": 0}
@@ -200,10 +202,6 @@ def state_guarantees(directory: ClusterDirectory, arguments: argparse.Namespace,
 
 
 def _guarantee_lines(directory: ClusterDirectory) -> list[str]:
-    # These imports are deferred, because they load the whole agent protocol.
-    from objstore.admin.policies import PolicyAdmin
-    from objstore.cli.cluster.policy_view import listing_lines
-
     listings = [each for each in PolicyAdmin(directory).listings() if each.policy.erasure is not None]
     lines = [line for each in listings for line in listing_lines(each, is_default=each.policy.is_default)]
     if len(directory.node_names()) > 1:

@@ -21,6 +21,8 @@ from objstore.config.server import ROLE_PORTS, ServerSettings
 from objstore.runtime.net.listen import format_address, local_host
 from objstore.runtime.polling import polls
 from objstore.runtime.process import control
+lazy from objstore.cluster.status.certificates import certificate_findings
+lazy from objstore.runtime.net.client_tls import client_context
 
 EXAMPLE = """\
 example:
@@ -117,8 +119,6 @@ def _directory_problem(path: Path, probe: str) -> str:
 
 def _certificate_problem(address: tuple[str, int], settings: ServerSettings | None) -> str:
     """Returns why clients reject the proxy's certificate, or "". `settings` is None if the directory is unknown."""
-    from objstore.cluster.status.certificates import certificate_findings
-
     for finding in certificate_findings(address, settings, datetime.now(UTC)):
         if finding.is_rejected:
             return f"clients reject the proxy at {format_address(address)}: {finding.text}; replace the certificate"
@@ -148,8 +148,6 @@ def _status(address: tuple[str, int], probe: str, *, has_tls: bool, sends_proxy_
 
 
 def _with_tls(sock: socket.socket) -> socket.socket:
-    from objstore.runtime.net.client_tls import client_context
-
     # The request has no credentials and stays on this machine, and the certificate rarely names the local address.
     return client_context(is_insecure=True).wrap_socket(sock)
 

@@ -36,6 +36,8 @@ from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
 from objstore.daemon.pass_ import FAILURES
 from objstore.runtime.process.expendable import result_of
+lazy from objstore.admin.remote.reports import remote_cluster_report, remote_day
+lazy from objstore.cli.cluster.console_login import console_of
 
 EXAMPLE = """\
 example:
@@ -99,10 +101,6 @@ def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Statu
         directory = existing_directory(arguments)
         yield StatusSource(partial(_cluster, directory), partial(_day, directory))
         return
-    # These imports are deferred, because the status of a local directory needs none of their dependencies.
-    from objstore.admin.remote.reports import remote_cluster_report, remote_day
-    from objstore.cli.cluster.console_login import console_of
-
     with console_of(arguments, terminal) as console:
         assert console is not None, "it is an address"
         yield StatusSource(

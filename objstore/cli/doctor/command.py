@@ -44,6 +44,7 @@ from objstore.node.keymaster_check import keymaster_problems
 from objstore.node.secret_files import secret_files
 from objstore.runtime.disk import presence
 from objstore.runtime.process import control
+lazy from objstore.admin.bug_report.sections import bug_report
 
 EXAMPLE = """\
 example:
@@ -110,8 +111,6 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         lines.append(f"{len(warnings)} warning{'s' * (len(warnings) > 1)}" if warnings else "no problems found")
     written = {}
     if arguments.report:
-        from objstore.admin.bug_report.sections import bug_report  # It loads the settings of every component.
-
         text = bug_report(etc, root, lines, terminal.environ)
         if arguments.output == STANDARD_OUTPUT:
             lines = text.splitlines()

@@ -10,6 +10,7 @@ from objstore.admin.users.iam_client import IamClient, IamRefused, document_of, 
 from objstore.cli.iam.action import IamCommand, Outcome, read_document
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
+lazy from objstore.s3.iam.openid import provider_name
 
 _VERSIONS_MAX = 5
 
@@ -85,9 +86,6 @@ def _remove_provider(iam: IamClient, arguments: argparse.Namespace, terminal: Te
 
 
 def _provider_name(issuer: str) -> str:
-    # The import is deferred, because it loads the servers' HTTP client.
-    from objstore.s3.iam.openid import provider_name
-
     return provider_name(issuer)
 
 

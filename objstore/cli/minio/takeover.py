@@ -23,6 +23,9 @@ from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.minio_drives import MOVE_FILE, OWN_FOLDER, SYSTEM_FOLDER
 from objstore.runtime.process import current
+lazy from objstore.cli.minio.continuing import continue_import
+lazy from objstore.cli.minio.copying import TakeoverRun, as_command_error, copy_all
+lazy from objstore.cli.minio.moving import move_all, retry_all
 
 _COPY, _CONTINUE, _RETRY = "copy", "continue", "retry"
 _MODES = (
@@ -126,11 +129,6 @@ class PendingImport:
         self, directory: ClusterDirectory, options: argparse.Namespace, terminal: Terminal, declaration: Declaration
     ) -> None:
         """Imports everything, given the arguments of the `up` that follows. Raises CommandError."""
-        # These imports are deferred, because the servers would otherwise keep their memory after every start.
-        from objstore.cli.minio.continuing import continue_import
-        from objstore.cli.minio.copying import TakeoverRun, as_command_error, copy_all
-        from objstore.cli.minio.moving import move_all, retry_all
-
         current.notify_systemd(f"EXTEND_TIMEOUT_USEC={_TAKEOVER_S_MAX * 1_000_000}")
         run = TakeoverRun(self.files, directory, options, terminal, declaration, self.accepts_losses)
         with as_command_error(), run.responding():

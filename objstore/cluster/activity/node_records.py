@@ -25,6 +25,8 @@ from objstore.config.cluster import RecordingSettings
 from objstore.core.errors import DomainError
 from objstore.runtime.disk import presence
 from objstore.runtime.telemetry.line_spool import LineSpool, append_whole
+lazy from objstore.cluster.agent.service import own_membership
+lazy from objstore.runtime.disk.fs import Fs
 
 WATCH_S = 15.0
 """Records are kept for this long after a trace or a search has asked for them."""
@@ -55,10 +57,6 @@ class NodeRecords:
     def node_name(self) -> str:
         """Returns the node's name in the members file, or else its host name. It does not raise."""
         if presence.exists(self.swift_dir / MEMBERS_FILE):
-            # These imports are deferred, because they load the whole agent protocol.
-            from objstore.cluster.agent.service import own_membership
-            from objstore.runtime.disk.fs import Fs
-
             with suppress(DomainError, OSError):
                 if (member := own_membership(self.swift_dir, Fs())[0].me) is not None:
                     return member.name

@@ -73,6 +73,8 @@ from objstore.runtime.disk import failed_drives, presence, wake_stamps
 from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.wake_stamps import AWAKE_S
 from objstore.runtime.net.listen import Address, format_address
+lazy from objstore.cluster.status.remote_nodes import remote_node_states
+lazy from objstore.cluster.status.wrong_servers import wrong_servers
 
 DEADLINE_S = 3.0
 """Deadline for the inspection of all local nodes together. Drives that are being rebalanced need a part of it."""
@@ -335,9 +337,6 @@ def _wrong_servers(
         addresses &= {server.address for server in servers}
     if not addresses:
         return {}
-    # Imported here, because it loads the agents' TLS channel, which a healthy single machine does not need.
-    from objstore.cluster.status.wrong_servers import wrong_servers
-
     try:
         identity = identity_of(load_cluster(servers[0].swift_dir))
     except ConfigError:
@@ -350,9 +349,6 @@ def _remote_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherN
     """Returns the known state of the nodes on other machines, which is empty in a single-machine cluster."""
     if not presence.exists(directory.members_file):
         return OtherNodes()
-    # Imported here, because loading the agent's code would take half of status's run time on a single machine.
-    from objstore.cluster.status.remote_nodes import remote_node_states
-
     return remote_node_states(directory, local)
 
 

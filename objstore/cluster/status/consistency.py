@@ -18,6 +18,7 @@ from objstore.cluster.status.collect import load_rings
 from objstore.config.errors import ConfigError
 from objstore.runtime.net.listen import Address, format_address
 from objstore.wire.consistency.times import AVAILABLE, CONSISTENCY, STRONG
+lazy from objstore.cluster.rebalance.foreign_nodes import query_server
 
 PROBE_TIMEOUT_S = 0.4
 """Status must stay quick if a server does not respond."""
@@ -71,9 +72,6 @@ def _unsupporting_servers(servers: Sequence[ServerFile]) -> list[Address]:
     random.shuffle(others)  # The time may not suffice for all servers of a large cluster.
     if not others:
         return []
-    # Imported here, because it loads the agents' TLS channel.
-    from objstore.cluster.rebalance.foreign_nodes import query_server
-
     found = call_each(lambda address: query_server(address, "OPTIONS /", PROBE_TIMEOUT_S), others, PROBE_TIMEOUT_S)
     return sorted(
         address for address, each in found.items() if each is not None and each.headers.get(CONSISTENCY) != STRONG

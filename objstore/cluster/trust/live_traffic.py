@@ -18,6 +18,7 @@ from objstore.config.cluster import FILE_NAME, OWN_SECTION, TRAFFIC_KEY, load_cl
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.core.traffic import TrafficMode, TrafficPolicy
 from objstore.runtime.disk.fs import Fs
+lazy from objstore.cluster.trust.traffic_tls import tls_context
 
 RECENT_S = 1.0
 _log = logging.getLogger("objstore.traffic")
@@ -74,9 +75,6 @@ class LiveTraffic:
         return self._policy
 
     def tls_context(self, key: bytes, *, is_server: bool) -> ssl.SSLContext:
-        # Imported here, because the X.509 library would slow down the start of every command.
-        from objstore.cluster.trust.traffic_tls import tls_context
-
         return tls_context(key, is_server=is_server)
 
 

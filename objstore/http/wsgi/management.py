@@ -1,35 +1,28 @@
 """WebOb requests and responses for the console and the agent, which are off the request path of objects.
 
-The functions import WebOb when they are first called. The supervisor imports both applications before it forks, so an
-import at the top would load WebOb into every proxy and storage server. See decision 9 in doc/decisions/.
+The import is lazy, because the supervisor imports both applications before it forks, and would thus
+load WebOb into every proxy and storage server. See decision 9 in doc/decisions/.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+
+lazy from webob import Request, Response
 
 from objstore.core.errors import BodyTooLarge
 from objstore.http.status import status_line
 from objstore.http.wsgi.environ import Environ
 
-if TYPE_CHECKING:
-    from webob import Request as Request
-    from webob import Response as Response
-
 
 def request_of(environ: Environ) -> Request:
     """Returns a request whose path_info is a WSGI string. By default, WebOb would raise if the path is not UTF-8."""
-    import webob
-
-    return webob.Request(environ, url_encoding="latin-1")
+    return Request(environ, url_encoding="latin-1")
 
 
 def response_of(status: int, headers: Mapping[str, str], body: bytes = b"") -> Response:
     """Returns a response with exactly these headers and Content-Length, without WebOb's default Content-Type."""
-    import webob
-
-    return webob.Response(body, status_line(status), list(headers.items()))
+    return Response(body, status_line(status), list(headers.items()))
 
 
 def read_body(request: Request, limit: int) -> bytes:

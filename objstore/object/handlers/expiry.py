@@ -9,7 +9,6 @@ queue the same removal three times.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from objstore.core.errors import BadRequest
 from objstore.core.names import BackendPath
@@ -19,9 +18,7 @@ from objstore.object.updates.container_updates import NO_FOOTERS, RowUpdate, cau
 from objstore.storage.address import ObjectAddress
 from objstore.wire.object_change import cleans_queue, is_replicated
 from objstore.wire.update_targets import QUEUE_CONTAINER
-
-if TYPE_CHECKING:
-    from objstore.object.context import ObjectContext
+lazy from objstore.object.context import ObjectContext
 
 
 def parse_delete_at(request: Request, timestamp: Timestamp) -> int | None:

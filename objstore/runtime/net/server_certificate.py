@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
 
+lazy from cryptography import x509
+
 from objstore.runtime.disk import presence
 from objstore.runtime.net.client_tls import are_certificates, client_context
 
@@ -73,9 +75,6 @@ def served_certificate(address: tuple[str, int], name: str, timeout_s: float, pr
 
 
 def _facts_of(pem: bytes, path: str | Path) -> CertificateFacts:
-    # Most commands never see a certificate, and this import is slow.
-    from cryptography import x509
-
     try:
         certificate = x509.load_pem_x509_certificates(pem)[0]
         names = [

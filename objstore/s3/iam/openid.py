@@ -16,6 +16,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+lazy import jwt
+
 from objstore.core.errors import DomainError
 from objstore.http.client.external import ServiceClient, ServiceError, ServiceTrust
 from objstore.http.client.service_url import parse_url
@@ -92,8 +94,6 @@ class OpenIdVerifier:
 
     def verify(self, token: str) -> WebIdentity:
         """Checks the issuer, the signature and the times of a token. Raises IdTokenRefused."""
-        import jwt  # Most proxies never need it.
-
         if len(token) > TOKEN_CHARACTERS_MAX:
             raise IdTokenRefused(f"The token is longer than {TOKEN_CHARACTERS_MAX} characters.")
         try:
