@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.admin.internal_proxy import internal_proxy
 from objstore.config.cluster import load_cluster
@@ -30,7 +30,6 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.process import shutdown
 from objstore.wire.event_queue import DeliveryReport, TargetRegistry
 
-T = TypeVar("T")
 _TIMEOUT_S = 10.0
 
 
@@ -142,7 +141,7 @@ class LocalTargets:
         self._note("events", "remove", name)
         return count
 
-    def _call(self, operation: Callable[[EventTargets], T]) -> T:
+    def _call[T](self, operation: Callable[[EventTargets], T]) -> T:
         def run() -> T:
             targets = EventTargets(self._swift_dir)
             try:

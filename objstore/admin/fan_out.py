@@ -7,7 +7,6 @@ import math
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import SMALL_CLUSTER_NODES, call_each
@@ -20,18 +19,17 @@ lazy from objstore.cluster.agent.client import CoordinatorClient, connect
 
 _AT_ONCE = 256
 """The most concurrent requests. A command may have only 1,024 descriptors."""
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class NodeResponses(Generic[T]):
+class NodeResponses[T]:
     """The results from the other nodes, by node name. `problems` gives the reason for each missing result."""
 
     good: dict[str, T] = field(default_factory=dict)
     problems: dict[str, str] = field(default_factory=dict)
 
 
-def query_other_nodes(
+def query_other_nodes[T](
     directory: ClusterDirectory,
     ask: Callable[[CoordinatorClient, ClusterMember], T],
     deadline_s: float,
@@ -63,7 +61,7 @@ def query_other_nodes(
     return found
 
 
-def _query_node(
+def _query_node[T](
     ask: Callable[[CoordinatorClient, ClusterMember], T], client: CoordinatorClient, node: ClusterMember
 ) -> NodeResponses[T]:
     try:

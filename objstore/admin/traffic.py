@@ -11,7 +11,6 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S, AgentRpc, peer_of
@@ -35,7 +34,6 @@ from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
-T = TypeVar("T")
 STAGE_PAUSE_S = 2.0
 """The time for connections that were opened under the previous stage to deliver their first request."""
 THIS_MACHINE = "this machine"
@@ -138,7 +136,7 @@ class TrafficAdmin:
     def _write_other(self, settings: TrafficSettings, node: ClusterMember) -> None:
         self._calls.body_of(peer_of(node), "PUT", _PATH, settings.to_json(), timeout_s=REQUEST_TIMEOUT_S)
 
-    def _on_others(self, names: Sequence[str], call: Callable[[ClusterMember], T]) -> dict[str, T]:
+    def _on_others[T](self, names: Sequence[str], call: Callable[[ClusterMember], T]) -> dict[str, T]:
         """Calls all of these nodes at once. Raises TrafficChangeRefused unless every call succeeds."""
         results: dict[str, T] = {}
 

@@ -15,13 +15,12 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.cache.connection import CacheError, MemcachedConnection, address_of
 from objstore.cache.placement import ServerCircle, wire_key
 from objstore.runtime import green
 
-T = TypeVar("T")
 _PLAIN, _JSON = b"0", b"2"
 _ABSOLUTE_FROM_S = 30 * 24 * 3600
 _VALUE_BYTES = 64 << 20
@@ -93,7 +92,7 @@ class MemcachedCache:
         # memcached interprets a longer time as a Unix timestamp.
         return seconds if seconds <= _ABSOLUTE_FROM_S else int(self._now()) + seconds
 
-    def _run(self, hashed: str, command: Callable[[MemcachedConnection], T]) -> T | None:
+    def _run[T](self, hashed: str, command: Callable[[MemcachedConnection], T]) -> T | None:
         """Runs a command on the first working server for the key. Returns None if all attempts fail."""
         tries = self._limits.tries
         for name in self._circle.holders(hashed):
@@ -143,7 +142,7 @@ class _Server:
             return True
         return False
 
-    def run(self, command: Callable[[MemcachedConnection], T]) -> T:
+    def run[T](self, command: Callable[[MemcachedConnection], T]) -> T:
         if not self._slots.acquire(timeout=self._limits.pool_timeout_s):
             raise CacheError("no connection became free")
         connection: MemcachedConnection | None = None

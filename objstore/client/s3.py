@@ -15,7 +15,6 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeVar
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
@@ -28,7 +27,6 @@ from objstore.core.names import wsgi_of
 from objstore.http.s3_documents import MalformedDocument, read_document, text_in
 from objstore.http.status import is_success
 
-_T = TypeVar("_T")
 _SPACES = re.compile(r"[ \t]+")
 _UNKNOWN_KEY = "InvalidAccessKeyId"
 _NO_KEY = "this login has no S3 access key; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to a key of the same user"
@@ -115,7 +113,7 @@ class S3Client:
                 return None
             raise
 
-    def _with_known_key(self, send: Callable[[S3Credentials], _T]) -> _T:
+    def _with_known_key[T](self, send: Callable[[S3Credentials], T]) -> T:
         for credentials in self._credentials:
             try:
                 return self._in_right_region(partial(send, credentials))
@@ -125,7 +123,7 @@ class S3Client:
                 self._credentials = [other for other in self._credentials if other is not credentials]
         raise ClientError(self._no_key)
 
-    def _in_right_region(self, send: Callable[[], _T]) -> _T:
+    def _in_right_region[T](self, send: Callable[[], T]) -> T:
         """Repeats a request once if the cluster checks regions and names another one."""
         region = self._region
         try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 
@@ -13,17 +13,15 @@ AT_ONCE = 64
 """Maximum number of threads. With more nodes than this, some nodes share a thread and are called in sequence."""
 SMALL_CLUSTER_NODES = 64
 """The most nodes that tell each other about all others unasked. That work grows with the square of their number."""
-K = TypeVar("K", bound=Hashable)
-T = TypeVar("T")
 
 
 class ParallelCaller(Protocol):
     """A function that runs calls in parallel and returns, by key, the results that arrived within the deadline."""
 
-    def __call__(self, asked: Mapping[str, Callable[[], T]], deadline_s: float, /) -> dict[str, T]: ...
+    def __call__[T](self, asked: Mapping[str, Callable[[], T]], deadline_s: float, /) -> dict[str, T]: ...
 
 
-def call_each(
+def call_each[K: Hashable, T](
     call: Callable[[K], T],
     targets: Iterable[K],
     deadline_s: float,

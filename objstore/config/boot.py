@@ -7,18 +7,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TypeVar
 
 from objstore.config.errors import ConfigError, with_location
 from objstore.config.inifile import IniFile, read_ini
 from objstore.config.settings import Settings
 
-S = TypeVar("S", bound=Settings)
 PASTE_KEYS = frozenset({"use", "here", "__file__", "paste.app_factory", "paste.filter_factory", "pipeline"})
 DEFAULT_SWIFT_DIR = "/etc/swift"
 
 
-def settings_for(settings_class: type[S], global_conf: Mapping[str, str], local_conf: Mapping[str, str]) -> S:
+def settings_for[S: Settings](
+    settings_class: type[S], global_conf: Mapping[str, str], local_conf: Mapping[str, str]
+) -> S:
     """Returns the settings of a section. Its own keys override those keys of [DEFAULT] that the class defines.
 
     Other keys of [DEFAULT] are ignored, because they belong to other sections. Raises ConfigError with every problem.

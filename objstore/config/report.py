@@ -15,7 +15,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from objstore.config.boot import PASTE_KEYS
 from objstore.config.errors import UNKNOWN, ConfigProblem, holds_secrets
@@ -39,7 +38,6 @@ _SWIFTS_OWN = ("object-relinker", "swift-hash", "internal-client")
 _POLICY_SECTIONS = "proxy-server:policy:"
 # The plug-in that owns such a section reads and checks it.
 _WATCHER_SECTIONS = "object-auditor:watcher:"
-S = TypeVar("S", bound=Settings)
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +85,7 @@ def check(ini: IniFile, known: Factories | None = None) -> ConfigReport:
     return ConfigReport(tuple(dict.fromkeys(problems)), tuple(dict.fromkeys(notes)))
 
 
-def daemon_settings(ini: IniFile, section: str, settings_class: type[S]) -> tuple[S, list[ConfigProblem]]:
+def daemon_settings[S: Settings](ini: IniFile, section: str, settings_class: type[S]) -> tuple[S, list[ConfigProblem]]:
     """Returns the settings and the problems of a daemon's section, which may be missing.
 
     Keys of [DEFAULT] apply if the class defines them. Problems with those keys are reported with [DEFAULT] instead.

@@ -16,7 +16,7 @@ import difflib
 import functools
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, Literal, Self, TypeVar
+from typing import Any, ClassVar, Literal, Self
 
 from objstore.config.comments import may_have_comment
 
@@ -186,10 +186,7 @@ def _boolean(text: str) -> bool:
     raise ValueError("")
 
 
-F = TypeVar("F", bound=Callable[..., Any])
-
-
-def reads(settings_class: type[Settings]) -> Callable[[F], F]:
+def reads[F: Callable[..., Any]](settings_class: type[Settings]) -> Callable[[F], F]:
     """Returns a decorator that declares a factory's settings class, as in @reads(HealthcheckSettings).
 
     The declaration lets files be checked before anything is built (factories.py).

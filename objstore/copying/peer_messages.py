@@ -10,7 +10,7 @@ import hashlib
 import json
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from objstore.copying.version import ObjectVersion, Stamped, VersionKind, VersionPart
 from objstore.core.body_checksum import Checksum
@@ -33,7 +33,6 @@ KNOWS_IMPORTED_IDS = "imported"
 MISSING = "missing"
 """The outcome of an entry without a body if the target needs that. The other outcomes are those of Outcome."""
 
-_T = TypeVar("_T")
 _is_md5 = re.compile(r"[0-9a-f]{32}").fullmatch
 _is_etag = re.compile(r"[0-9a-f]{32}(-([0-9]{1,5}|N))?").fullmatch
 _is_checksum = re.compile(r"[a-z0-9]+=[A-Za-z0-9+/=]+(-[0-9]+)?; type=(FULL_OBJECT|COMPOSITE)").fullmatch
@@ -197,7 +196,7 @@ def _line(item: Any) -> str:
     return str(item)
 
 
-def _typed(item: Any, kind: type[_T]) -> _T:
+def _typed[T](item: Any, kind: type[T]) -> T:
     if type(item) is not kind:
         raise ValueError(f"a field is not of the type {kind.__name__}")
     return item

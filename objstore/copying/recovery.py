@@ -6,7 +6,7 @@ Replication (ordered.py) and the import (admin/importing/plan.py) change or remo
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from objstore.copying.records import ANNOUNCED
 from objstore.copying.version import ListedObject
@@ -26,10 +26,7 @@ class RecordedWrite(Protocol):
     def twins(self) -> Sequence[str]: ...
 
 
-_W = TypeVar("_W", bound=RecordedWrite)
-
-
-def owners_of(versions: Iterable[ListedObject], writes: Sequence[_W]) -> dict[ListedObject, _W]:
+def owners_of[W: RecordedWrite](versions: Iterable[ListedObject], writes: Sequence[W]) -> dict[ListedObject, W]:
     """Returns the write that has stored each of a key's versions, and omits the versions of other writers.
 
     versions: A write without a response gets the first one that has its ETag, no other owner, and is not its twin.

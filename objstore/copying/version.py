@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import Enum
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from objstore.core.body_checksum import Checksum
 from objstore.core.encryption import ObjectEncryption
@@ -14,7 +14,6 @@ from objstore.core.object_lock import Retention
 from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, Timestamp
 from objstore.core.version_names import NULL, is_plain_time
 
-_T = TypeVar("_T")
 MARKER = "delete marker"
 """Takes the place of the ETag of a delete marker in a listing."""
 CONTENT_HEADERS = frozenset({
@@ -31,10 +30,10 @@ class VersionKind(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Stamped(Generic[_T]):
+class Stamped[T]:
     """An attribute that can change without a new version. `changed` is ZERO if it was never set."""
 
-    value: _T
+    value: T
     changed: Timestamp = ZERO
 
 

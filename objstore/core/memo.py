@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 NAMES_MAX = 1024
 
 
-class _Results(dict[str, T]):
+class _Results[T](dict[str, T]):
     def __init__(self, function: Callable[[str], T]) -> None:
         self._function = function
 
@@ -21,7 +18,7 @@ class _Results(dict[str, T]):
         return result
 
 
-def by_name(function: Callable[[str], T]) -> Callable[[str], T]:
+def by_name[T](function: Callable[[str], T]) -> Callable[[str], T]:
     """Caches a pure function of one positional argument. The cache is emptied when it is full.
 
     A hit is one lookup in a dictionary, whereas lru_cache also allocates the arguments and reorders a linked list.

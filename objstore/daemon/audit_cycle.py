@@ -15,7 +15,6 @@ import heapq
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
-from typing import Generic, TypeVar
 
 from objstore.daemon.audit_record import DAY_S, FILE_NAME, VERIFY_DAYS, AuditRecord, read_record
 from objstore.daemon.pace import DueTime
@@ -23,9 +22,6 @@ from objstore.daemon.pass_ import PassJob, PassReport, due_order
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
-
-J = TypeVar("J", bound=PassJob)
-P = TypeVar("P")
 
 CYCLE_SHARE = 0.45
 """The longest cycle, as a share of verify_days."""
@@ -197,7 +193,7 @@ class AuditCycles:
         self._unwritable.remove(cycle.directory)
 
 
-class ScanCursor(Generic[P]):
+class ScanCursor[P]:
     """The position up to which all jobs of a scan have been run, although they may end in any order.
 
     One thread may call add() while another calls done().
@@ -223,6 +219,6 @@ class ScanCursor(Generic[P]):
             self._done.remove(self.position)
 
 
-def by_due_time(scans: Iterable[Iterable[J]]) -> Iterator[J]:
+def by_due_time[J: PassJob](scans: Iterable[Iterable[J]]) -> Iterator[J]:
     """Lazily merges the jobs of several scans."""
     return heapq.merge(*scans, key=due_order)

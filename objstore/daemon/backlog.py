@@ -6,15 +6,12 @@ All methods must be called from green threads of one hub.
 from __future__ import annotations
 
 from collections import deque
-from typing import Generic, TypeVar
 
 from objstore.daemon.pass_ import PassJob, due_order
 from objstore.runtime.green import Semaphore
 
-J = TypeVar("J", bound=PassJob)
 
-
-class Backlog(Generic[J]):
+class Backlog[J: PassJob]:
     """A queue of at most `size` jobs. take() returns the oldest job of the drive that has the fewest running jobs.
 
     Among such drives, it prefers the one whose job is due first.

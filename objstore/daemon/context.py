@@ -12,15 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from objstore.config.cluster import Cluster
 from objstore.daemon.settings import DaemonSettings
 from objstore.http.wsgi.environ import WSGIApp
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
-
-S = TypeVar("S", bound=DaemonSettings)
 
 
 class PipelineOf(Protocol):
@@ -30,7 +28,7 @@ class PipelineOf(Protocol):
 
 
 @dataclass(frozen=True)
-class DaemonContext(Generic[S]):
+class DaemonContext[S: DaemonSettings]:
     """The dependencies of a daemon.
 
     name: The daemon's name.

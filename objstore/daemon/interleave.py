@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def interleaved(sources: Iterable[Iterable[T]]) -> Iterator[T]:
+def interleaved[T](sources: Iterable[Iterable[T]]) -> Iterator[T]:
     """Lazily yields one item from each source in turn, until all sources are exhausted."""
     iterators = [iter(source) for source in sources]
     while iterators:

@@ -20,7 +20,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import ClassVar, NamedTuple, Protocol, TypeVar
+from typing import ClassVar, NamedTuple, Protocol
 
 from objstore.daemon.pace import DueTime
 
@@ -93,9 +93,6 @@ def due_order(job: PassJob) -> float:
     return -math.inf if job.due is None else job.due.monotonic_s
 
 
-J = TypeVar("J", bound=PassJob)
-
-
 @dataclass(frozen=True, slots=True)
 class PassReport:
     """The result of a pass.
@@ -137,7 +134,7 @@ def any_of(*names: str) -> Callable[[Counts], bool]:
 EVERY_JOB = RestRule(lambda counts: True)
 
 
-class Pass(Protocol[J]):
+class Pass[J: PassJob](Protocol):
     """One kind of background work.
 
     name: The daemon's name in commands, logs and `ps`, such as "object-updater".

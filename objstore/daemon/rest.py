@@ -10,15 +10,13 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.daemon.activity import NodeActivity
 from objstore.daemon.audit_record import DAY_S
 from objstore.daemon.pace import DueTime
 from objstore.daemon.pass_ import Counts, Pass, PassJob, PassReport
 from objstore.runtime.clock import Clock
-
-J = TypeVar("J", bound=PassJob)
 
 HURRIED_INTERVAL_MAX_S = 300.0
 """The last pass of a daemon with a longer interval waits for its turn."""
@@ -64,7 +62,7 @@ class PassRest:
             if now_s >= until_s or not pause(until_s - now_s):
                 return
 
-    def await_turn(self, job: J, pause: Callable[[float], bool]) -> J:
+    def await_turn[J: PassJob](self, job: J, pause: Callable[[float], bool]) -> J:
         """Holds back a job with a due time while the cluster is idle, and returns the job to run.
 
         Each stretch runs the jobs that would become due before the next one. They are overdue, so no limit that yields

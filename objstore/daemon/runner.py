@@ -40,7 +40,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from objstore.consistency.sync_state import STALE_PARTITIONS
 from objstore.core.errors import DeviceUnavailable, PowerMismatch
@@ -87,8 +87,6 @@ _THREADS_MAX = 4096
 STOP_GRACE_S = 0.8
 """The time that running jobs get to finish when the daemon stops. They are then killed (rule 1 in pass_.py)."""
 
-J = TypeVar("J", bound=PassJob)
-T = TypeVar("T")
 _EntriesOf = Callable[[Mapping[str, Any]], Mapping[str, object]]
 _log = logging.getLogger("objstore.daemon")
 
@@ -112,7 +110,7 @@ class Schedule:
     moves_data: bool = False
 
 
-class Runner(Generic[J]):
+class Runner[J: PassJob]:
     """The runner of one Pass in one process.
 
     uniform: The source of jitter, called as uniform(low, high).
@@ -305,7 +303,7 @@ class Runner(Generic[J]):
             tally.failed()
         return False
 
-    def _search(self, step: Callable[[], T]) -> T:
+    def _search[T](self, step: Callable[[], T]) -> T:
         """Runs one step of job discovery in a native thread.
 
         Raises DeviceUnavailable if the step stalls and a drive has gone out of service during this pass.
@@ -327,7 +325,7 @@ class Runner(Generic[J]):
             if drive.name == job.device:
                 drive.check()
 
-    def _unless_stalled(self, function: Callable[[], T], check: Callable[[], None]) -> T:
+    def _unless_stalled[T](self, function: Callable[[], T], check: Callable[[], None]) -> T:
         """Calls a function, and calls check() periodically while it runs.
 
         If check() raises, the function keeps running, because a write that has started must keep its locks and
@@ -628,12 +626,12 @@ def _threads() -> green.ThreadPool:
 os.register_at_fork(after_in_child=_threads.cache_clear)
 
 
-def _lazily(jobs: Callable[[], Iterator[J]]) -> Iterator[J]:
+def _lazily[J: PassJob](jobs: Callable[[], Iterator[J]]) -> Iterator[J]:
     """Leaves the call of jobs(), which may read a drive, to the thread that takes the first job."""
     yield from jobs()
 
 
-def _next_batch(found: Iterator[J], monotonic: Callable[[], float]) -> tuple[list[J], Exception | None]:
+def _next_batch[J: PassJob](found: Iterator[J], monotonic: Callable[[], float]) -> tuple[list[J], Exception | None]:
     """Returns the next jobs, and the exception that ended discovery or None. Runs in a native thread.
 
     A batch ends after DISCOVERY_BATCH jobs or DISCOVERY_BATCH_S. Jobs that were found before an error are still

@@ -24,13 +24,10 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TypeVar
 
 from objstore.db import listing_row
 from objstore.runtime.disk.sql import WRONG_CHECKSUM, Connection
 from objstore.runtime.host.thread_speed import thread_speed
-
-T = TypeVar("T")
 
 BUSY_TIMEOUT_S = 25.0
 IDLE_CONNECTIONS = 128
@@ -162,7 +159,9 @@ def leaves_directory_unsynced() -> bool:
         connection.close()
 
 
-def retry_while_busy(function: Callable[[], T], sleep: Callable[[float], None], timeout_s: float = BUSY_TIMEOUT_S) -> T:
+def retry_while_busy[T](
+    function: Callable[[], T], sleep: Callable[[float], None], timeout_s: float = BUSY_TIMEOUT_S
+) -> T:
     """Calls a function again for as long as SQLite reports a lock. Raises Busy, or the function's own exception."""
     waited, attempt = 0.0, 0
     while True:

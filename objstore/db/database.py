@@ -33,7 +33,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from objstore.core.errors import (
     Corrupt,
@@ -90,9 +90,6 @@ from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.disk.sql import Connection
 from objstore.runtime.process.idle import IDLE_RESOURCES
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 LOCK_TIMEOUT_S = 10.0
 GIVE_WAY_S = 0.5
@@ -265,12 +262,12 @@ class Database:
         """Returns what the replica's markers say. Unlike losses.inspect(), this looks for no unmarked loss."""
         return self.read_in_thread(damage.loss_of, self.shared.fs, self.location)
 
-    def read_in_thread(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def read_in_thread[**P, T](self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a function that only reads from the database's drive, in one of the drive's threads."""
         with disk_errors(self.location.device):
             return self.shared.threads.read_short(self.location.device_path, function, *args, **kwargs)
 
-    def read(self, function: Callable[[Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
+    def read[T](self, function: Callable[[Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
         """Calls a function with a connection to the current file, or to the file at `path`, and returns its result.
 
         The function runs in a native thread, and is called again if the file was locked. It has to be brief, because a
@@ -282,7 +279,7 @@ class Database:
         """
         return self._read_handle(lambda handle: function(handle.connection), path, fresh)
 
-    def _read_handle(self, function: Callable[[Handle], T], path: str | None, fresh: bool) -> T:
+    def _read_handle[T](self, function: Callable[[Handle], T], path: str | None, fresh: bool) -> T:
         may_be_old = True
         while True:
             location = self.location
@@ -305,14 +302,14 @@ class Database:
                 fresh = False
                 self._merge_for_reader()
 
-    def query(self, function: Callable[[Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
+    def query[T](self, function: Callable[[Connection], T], *, path: str | None = None, fresh: bool = True) -> T:
         """Works like read(), but needs no free space.
 
         The function may see rows that are not committed, and will get other ROWIDs. It must not derive a sync point.
         """
         return self._query(lambda handle: function(handle.connection), path, fresh)
 
-    def _query(self, function: Callable[[Handle], T], path: str | None, fresh: bool) -> T:
+    def _query[T](self, function: Callable[[Handle], T], path: str | None, fresh: bool) -> T:
         try:
             return self._read_handle(function, path, fresh)
         except InsufficientStorage:
@@ -326,7 +323,7 @@ class Database:
                 LOCK_TIMEOUT_S,
             )
 
-    def view(self, function: Callable[[Connection, Sequence[str]], T], *, is_complete: bool) -> T:
+    def view[T](self, function: Callable[[Connection, Sequence[str]], T], *, is_complete: bool) -> T:
         """Works like query(), but usually leaves the pending rows in their file, and then needs only one thread call.
 
         function: Also gets the database's files, of which the connection has the last.
@@ -345,7 +342,7 @@ class Database:
                 return self._query(call, None, False)
         return self._query(call, None, True)
 
-    def log(
+    def log[T](
         self, function: Callable[[Connection], tuple[T, Sequence[bytes] | None]], *, changes_settings: bool = False
     ) -> T:
         """Works like write(), but usually makes the change durable by an append, with one sync instead of five.
@@ -381,7 +378,7 @@ class Database:
             return self._try_preview(location, partial(attempt, kept), lambda call: run(path, call))
         return self.write(lambda connection: function(connection)[0])
 
-    def _try_preview(
+    def _try_preview[T](
         self, location: Location, attempt: Callable[[list[str]], T], run: Callable[[Callable[[], T]], T]
     ) -> T:
         """Runs one attempt in a thread. Raises _NeedsWrite if it meets a lock, or if the database has moved."""
@@ -397,7 +394,7 @@ class Database:
                 self._previewed_bytes = 0
                 _merge_later(self)
 
-    def write(self, function: Callable[[Connection], T], *, timeout_s: float = LOCK_TIMEOUT_S) -> T:
+    def write[T](self, function: Callable[[Connection], T], *, timeout_s: float = LOCK_TIMEOUT_S) -> T:
         """Merges the pending rows and calls a function, in one durable transaction.
 
         The function runs in a native thread, so it must not log or wait. If it raises, the whole transaction is rolled
@@ -405,7 +402,7 @@ class Database:
         """
         return self._following(self._write, function, timeout_s)
 
-    def _write(self, function: Callable[[Connection], T], timeout_s: float) -> T:
+    def _write[T](self, function: Callable[[Connection], T], timeout_s: float) -> T:
         with self.shared.writers.held(self.location.directory, timeout_s):
             return self._commit(function, timeout_s)
 
@@ -416,7 +413,7 @@ class Database:
             if self._merged <= begun:
                 self._commit(lambda connection: None, timeout_s)
 
-    def _commit(self, function: Callable[[Connection], T], timeout_s: float) -> T:
+    def _commit[T](self, function: Callable[[Connection], T], timeout_s: float) -> T:
         shared, location = self.shared, self.location
         self._begun = number = self._begun + 1
         with disk_errors(location.device):
@@ -499,7 +496,7 @@ class Database:
             except Exception as error:  # Every error is translated and raised again.
                 raise self._translate_error(error, self.location.new_path) from error
 
-    def locked(self, function: Callable[[], T], timeout_s: float = LOCK_TIMEOUT_S) -> T:
+    def locked[T](self, function: Callable[[], T], timeout_s: float = LOCK_TIMEOUT_S) -> T:
         """Runs a function in a native thread while all changes, and appends to the pending file, are locked out.
 
         Use this to replace or remove the file. A removal also needs the row journal's lock. Raises LockTimeout, or the
@@ -556,7 +553,7 @@ class Database:
 
     # The following methods run on the event loop.
 
-    def _following(self, attempt: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def _following[**P, T](self, attempt: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls attempt(), and again at the database's new place if it raises NotFound because of a move."""
         while True:
             location = self.location
@@ -580,7 +577,7 @@ class Database:
             except sqlite3.Error as error:
                 raise self._translate_error(error, location.new_path) from error
 
-    def _retry_in_thread(
+    def _retry_in_thread[T](
         self,
         function: Callable[[list[str]], T],
         run: Callable[[Callable[[], T]], T],
@@ -662,7 +659,7 @@ class Database:
             self._drop(handle)
             raise
 
-    def _retry_on_lock_conflict(self, attempt: Callable[[], T], timeout_s: float) -> T:
+    def _retry_on_lock_conflict[T](self, attempt: Callable[[], T], timeout_s: float) -> T:
         """Calls attempt() again after each timeout on `.lock`, for up to `timeout_s`, and returns its result.
 
         attempt() takes SQLite's lock and then `.lock`, and must hold neither after a LockTimeout.
@@ -691,7 +688,7 @@ class Database:
                 "path=%r problem=%s: merged rows remain pending and will be merged again", location.directory, error
             )
 
-    def _with_pending_lock(self, function: Callable[[], T], timeout_s: float) -> T:
+    def _with_pending_lock[T](self, function: Callable[[], T], timeout_s: float) -> T:
         """Runs a function that accesses only the pending file, under the directory's lock."""
         shared, location = self.shared, self.location
 
@@ -712,7 +709,7 @@ class Database:
             if location.files() and (self.shared.creates_copies or second_copy.exists(location)):
                 second_copy.update(fs, location, settings)
 
-    def _read(
+    def _read[T](
         self,
         function: Callable[[Handle], T],
         location: Location,
@@ -736,13 +733,13 @@ class Database:
         self.shared.handles.give(handle)
         return value
 
-    def _view(self, function: Callable[[Handle], T], synced_bytes: int, used: list[str]) -> T:
+    def _view[T](self, function: Callable[[Handle], T], synced_bytes: int, used: list[str]) -> T:
         try:
             return self._read(function, self.location, None, True, True, used)
         except _NeedsWrite:
             return self._preview(function, synced_bytes, used)
 
-    def _preview(self, function: Callable[[Handle], T], synced_bytes: int | None, used: list[str]) -> T:
+    def _preview[T](self, function: Callable[[Handle], T], synced_bytes: int | None, used: list[str]) -> T:
         """Calls a function that sees the pending rows, under SQLite's lock, and rolls all changes back.
 
         synced_bytes: See pending.read_durable(). It is None for a preview that must succeed whatever it costs. Any
@@ -756,7 +753,7 @@ class Database:
             with _or_merge():
                 return self.shared.unbuilt.preview(self.location, function, PREVIEW_BYTES_MAX)
 
-    def _preview_file(self, function: Callable[[Handle], T], synced_bytes: int | None, used: list[str]) -> T:
+    def _preview_file[T](self, function: Callable[[Handle], T], synced_bytes: int | None, used: list[str]) -> T:
         shared, kind = self.shared, self.shared.kind
         handle, sizes = self._begin(used, is_volatile=True)
         connection, location, in_file, in_journal = handle.connection, self.location, b"", b""
@@ -832,7 +829,7 @@ class Database:
         for path in self.location.files():
             self.shared.handles.forget(path)
 
-    def _transact(
+    def _transact[T](
         self, handle: Handle, pending_data: UnmergedRecords, function: Callable[[Connection], T]
     ) -> tuple[T, str]:
         """Completes the open transaction. Returns the function's result and that of _catch_up()."""

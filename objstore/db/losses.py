@@ -10,7 +10,7 @@ import json
 import os
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.core.errors import Corrupt, InsufficientStorage, LockTimeout, NotFound
 from objstore.core.timestamp import Timestamp
@@ -30,7 +30,6 @@ from objstore.runtime.disk.sql import Connection
 from objstore.wire.replication.replicate_database import DatabaseState
 from objstore.wire.shard_range import ShardRange
 
-T = TypeVar("T")
 _Signature = tuple[str, int, int, int]
 """The path, inode, size and change time of a database's current file. A restore from a backup keeps the modification
 time."""
@@ -245,6 +244,6 @@ def _merge(connection: Connection, datadir: str, saved: SavedSettings) -> None:
         shards.merge_ranges(connection, map(ShardRange._make, json.loads(saved.ranges)))
 
 
-def _on_drive(database: Database, function: Callable[..., T], *arguments: Any) -> T:
+def _on_drive[T](database: Database, function: Callable[..., T], *arguments: Any) -> T:
     with disk_errors(database.location.device):
         return database.shared.threads.run_short(database.location.device_path, function, *arguments)

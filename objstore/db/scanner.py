@@ -10,7 +10,6 @@ import sqlite3
 import time
 from collections.abc import Callable
 from contextlib import closing
-from typing import Generic, TypeVar
 
 from objstore.core.change_tokens import is_same
 from objstore.db import on_disk
@@ -20,8 +19,6 @@ from objstore.db.location import Location
 from objstore.db.on_disk import FileSignature
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.sql import Connection
-
-T = TypeVar("T")
 
 RESULTS_MAX = 50_000
 """The number of results that a scanner keeps. Further databases are opened whenever their partition has changed."""
@@ -33,7 +30,7 @@ class UnreadableDatabase(Exception):
     """A database cannot be read, temporarily or permanently. The auditor deals with permanent damage."""
 
 
-def read_file(path: str, query: Callable[[Connection], T], timeout_s: float = BUSY_TIMEOUT_S) -> T:
+def read_file[T](path: str, query: Callable[[Connection], T], timeout_s: float = BUSY_TIMEOUT_S) -> T:
     """Runs a query on a connection of its own. It does not see pending rows. Raises UnreadableDatabase.
 
     timeout_s: How long to wait for a writer.
@@ -49,7 +46,7 @@ def read_file(path: str, query: Callable[[Connection], T], timeout_s: float = BU
         raise UnreadableDatabase(f"{path}: {error!r}") from error
 
 
-class DatabaseScanner(Generic[T]):
+class DatabaseScanner[T]:
     """The results of one query for many databases. Threads may share it.
 
     query: Its result may depend only on the database's files. It may raise UnreadableDatabase.

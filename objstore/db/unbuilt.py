@@ -18,7 +18,7 @@ import math
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from objstore.core.part_power import is_partition_of
 from objstore.db import damage, second_copy
@@ -35,7 +35,6 @@ from objstore.db.stat_times import NEVER
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
 
-T = TypeVar("T")
 Describe = Callable[[Connection], Callable[[str, int], None]]
 """Reads a database that is being built. The result is called with the path and the inode of its private file."""
 
@@ -76,12 +75,12 @@ class UnbuiltDatabases:
             self._update_copy(location, settings)
         return is_created
 
-    def preview(self, location: Location, function: Callable[[Handle], T], bytes_max: float) -> T:
+    def preview[T](self, location: Location, function: Callable[[Handle], T], bytes_max: float) -> T:
         """Calls a function that sees all records of a database. Raises NeedsFile."""
         with self._merged(location, self._records(location, bytes_max)) as handle:
             return function(handle)
 
-    def peek(self, location: Location, query: Callable[[Connection], T]) -> T | None:
+    def peek[T](self, location: Location, query: Callable[[Connection], T]) -> T | None:
         """Works like preview(), but never writes or syncs. Returns None unless the database is unbuilt and intact."""
         journal = journal_of(location)
         data = journal.read_unrepaired(location) if journal.unbuilt_place(location) == location else b""
@@ -90,7 +89,7 @@ class UnbuiltDatabases:
                 return query(handle.connection)
         return None
 
-    def log(
+    def log[T](
         self,
         location: Location,
         function: Callable[[Connection], tuple[T, Sequence[bytes] | None]],

@@ -15,7 +15,6 @@ import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TypeVar
 
 from objstore.admin.opening import checked_opening, open_stopped, opening_lines
 from objstore.cluster.agent.client import connect
@@ -42,7 +41,6 @@ from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import CannotListen, listen
 from objstore.runtime.process import current
 
-T = TypeVar("T")
 _RETRY_S = 1.0
 _REPEAT_S = 30.0
 """The interval at which an unchanged reason for waiting is printed again."""
@@ -175,7 +173,7 @@ def _shorten_error_limiting(directory: ClusterDirectory, fs: Fs) -> None:
     fs.replace_file(str(directory.proxy_conf), text.encode(), 0o600)
 
 
-def _wait_for(attempt: Callable[[], T], say: Callable[[str], None]) -> T:
+def _wait_for[T](attempt: Callable[[], T], say: Callable[[str], None]) -> T:
     """Repeats an attempt until it no longer raises NotYet, and prints each new reason."""
     reason, said_s = "", 0.0
     while True:

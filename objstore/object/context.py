@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TypeVar
 
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import (
@@ -59,7 +58,6 @@ from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.staging import StagedBody
 
-T = TypeVar("T")
 ReadLive = Callable[[ObjectAddress], LiveSet]
 QUARANTINES_MAX = 3
 """How often a request opens an object of which each attempt quarantines a part."""
@@ -167,7 +165,7 @@ class ObjectContext:
         )
         return {} if is_in_sync else STALE_HEADERS
 
-    def read_vouched(self, address: ObjectAddress, read: Callable[[ObjectAddress], T]) -> tuple[dict[str, str], T]:
+    def read_vouched[T](self, address: ObjectAddress, read: Callable[[ObjectAddress], T]) -> tuple[dict[str, str], T]:
         """Returns sync_headers() and the result of a read. The replica counts only if it is in sync before and after.
 
         Another thread may find in between that the drive has lost records, and the read then sees what is left.

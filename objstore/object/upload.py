@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from types import TracebackType
-from typing import ParamSpec, Protocol, Self, TypeVar
+from typing import Protocol, Self
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected, ClientTooSlow
 from objstore.core.timestamp import Timestamp
@@ -26,9 +26,6 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine, StagingWriter, Writer
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.fragments import Fragment
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class BodySource(Protocol):
@@ -313,7 +310,7 @@ class UploadReceiver:
     ) -> None:
         writer.commit(timestamp, headers, order=order, fragment=fragment)
 
-    def _run(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def _run[**P, T](self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         return self._threads.run(self._address.device, function, *args, **kwargs)
 
     def _run_to_its_end(self, device: str, function: Callable[..., None], *args: object) -> None:

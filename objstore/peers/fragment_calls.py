@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
@@ -25,8 +25,6 @@ from objstore.wire.replication import fragments
 from objstore.wire.replication.fragments import FragmentSummary, Holding
 from objstore.wire.replication.records import ReplicatedRecord, parse_frame
 from objstore.wire.request import of_policy
-
-T = TypeVar("T")
 
 
 class NamedObject(NamedTuple):
@@ -96,7 +94,7 @@ class FragmentCalls:
     def _subject(self, policy_index: int) -> Headers:
         return [of_policy(policy_index), *power_headers(self.part_power(policy_index))]
 
-    def _replicate(
+    def _replicate[T](
         self,
         node: ReplicaLocation,
         partition: int,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas, is_ring_outdated
 from objstore.consistency.joint_quorum import replica_slots_of
@@ -31,7 +31,6 @@ _HEADERS = ((title(WANTS_DIGEST), "no"), RESERVED_TOO, ("Content-Type", "applica
 _ALL_RANGES = (shard_range.OF_RANGES, ("X-Backend-Override-Deleted", "true"))
 _EVERY_STATE = "?format=json&states=auditing,found"
 
-T = TypeVar("T")
 Results = Sequence[Reply | NodeFailure]
 
 
@@ -192,7 +191,7 @@ def _rank(reply: Reply, status: CopyStatus) -> tuple[int, bool, int]:
     return status.attempts // _ATTEMPTS_PER_REPLICA, STALE in reply.headers, -len(status.counts)
 
 
-def _parsed(path: str, reply: Reply, build: Callable[..., T]) -> T:
+def _parsed[T](path: str, reply: Reply, build: Callable[..., T]) -> T:
     try:
         return build(*json.loads(reply.body))
     except (BadRequest, ValueError, TypeError, RecursionError) as error:

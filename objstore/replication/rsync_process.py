@@ -11,11 +11,8 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from math import ceil
-from typing import TypeVar
 
 from objstore.runtime.concurrency.stalls import unless_stalled
-
-T = TypeVar("T")
 
 PEER_CHECK_S = 5.0
 """The time between two requests to the peer's server. A shorter transfer causes no request."""
@@ -23,7 +20,7 @@ CANCELLED = "rsync was stopped because the receiving drive is unavailable"
 _STEP_S = 0.25
 
 
-def watching_peer(transfer: Callable[[threading.Event], T], is_drive_unavailable: Callable[[], bool]) -> T:
+def watching_peer[T](transfer: Callable[[threading.Event], T], is_drive_unavailable: Callable[[], bool]) -> T:
     """Returns transfer(cancelled), and sets that event if the peer reports its drive as unavailable meanwhile."""
     cancelled = threading.Event()
 

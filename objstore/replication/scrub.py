@@ -21,7 +21,6 @@ import os
 import time
 from bisect import bisect_right
 from collections.abc import Callable, Generator, Iterator, Sequence
-from typing import Generic, TypeVar
 
 DIRECTORIES_PER_PASS = 500
 FULL_CHECKS_MAX = 10_000
@@ -34,13 +33,12 @@ BUSY_ROUND_S = 3.0
 _SAMPLES = 3
 _SAMPLES_APART_S = 0.01
 
-F = TypeVar("F")
-Look = Callable[[int, bool], tuple[F, int]]
+type Look[F] = Callable[[int, bool], tuple[F, int]]
 """Inspects a partition, given its number and whether a quick check suffices. Returns the findings, which are falsy if
 there are none, and the number of directories inspected."""
 
 
-class Scrubber(Generic[F]):
+class Scrubber[F]:
     """The scrub schedule of one process. Its methods block, so they must run in a native thread."""
 
     def __init__(self, monotonic: Callable[[], float]) -> None:

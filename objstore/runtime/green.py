@@ -21,7 +21,7 @@ import time
 import warnings
 import weakref
 from collections.abc import Callable, Iterable
-from typing import Any, ClassVar, Generic, ParamSpec, TypeVar
+from typing import Any, ClassVar
 
 from objstore.runtime.concurrency.instances import Instances
 from objstore.runtime.concurrency.thread_wakeup import Mailbox, WakeupEvent
@@ -77,8 +77,6 @@ __all__ = [
     "wait_writable",
 ]
 
-P = ParamSpec("P")
-T = TypeVar("T")
 Queue = LightQueue
 _log = logging.getLogger("objstore.green")
 _get_hub = eventlet.hubs.get_hub
@@ -133,7 +131,7 @@ class Task:
         return bool(self._thread.dead)
 
 
-def spawn(function: Callable[P, Any], *args: P.args, **kwargs: P.kwargs) -> Task:
+def spawn[**P](function: Callable[P, Any], *args: P.args, **kwargs: P.kwargs) -> Task:
     """Runs a function in a new green thread, which inherits the caller's label."""
     thread = eventlet.spawn(function, *args, **kwargs)
     thread.label = label()
@@ -352,7 +350,7 @@ def may_wait() -> bool:
     return getcurrent() is not _get_hub().greenlet
 
 
-class ThreadJob(Generic[T]):
+class ThreadJob[T]:
     """A function call that runs in a native thread. It runs to completion even if its owner never joins it.
 
     error: The exception that the function raised.
@@ -442,7 +440,7 @@ class ThreadJob(Generic[T]):
             self._waiter.switch()
 
 
-def _take(items: list[T]) -> T | None:
+def _take[T](items: list[T]) -> T | None:
     try:
         return items.pop() if items else None
     except IndexError:
@@ -470,21 +468,21 @@ class ThreadPool:
         self.busy = 0
         self._all.add(self)
 
-    def run(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def run[**P, T](self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a function in a native thread, and returns its result or raises its exception.
 
         Only the calling green thread waits. If it is killed, the function keeps running and its result is dropped.
         """
         return self.start(function, *args, **kwargs).join()
 
-    def start(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> ThreadJob[T]:
+    def start[**P, T](self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> ThreadJob[T]:
         """Starts a function like run(), but returns without waiting for it."""
         assert not kwargs, "positional arguments only"
         job = ThreadJob(self, function, args)
         self._submit(job)
         return job
 
-    def start_holding(self, function: Callable[[], T], hold_s: float) -> tuple[ThreadJob[T], bool]:
+    def start_holding[T](self, function: Callable[[], T], hold_s: float) -> tuple[ThreadJob[T], bool]:
         """Starts a function and blocks the hub until it ends or calls release_hub(), for at most hold_s.
 
         While the hub is blocked, the thread does not have to compete with it for the GIL. Returns the job and a flag
@@ -545,7 +543,7 @@ def is_in_pool() -> bool:
     return _thread_state.job is not None
 
 
-def in_hub(function: Callable[[], T]) -> T:
+def in_hub[T](function: Callable[[], T]) -> T:
     """Calls a function that uses green primitives, and returns its result or raises its exception.
 
     From a thread of a ThreadPool, the function runs in a green thread of the hub while the native thread waits.
@@ -557,7 +555,7 @@ def in_hub(function: Callable[[], T]) -> T:
     return call.result()
 
 
-class _HubCall(Generic[T]):
+class _HubCall[T]:
     def __init__(self, function: Callable[[], T]) -> None:
         self._function = function
         self._outcome: Mailbox[tuple[T] | BaseException] = Mailbox()

@@ -8,7 +8,7 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from selenium import webdriver
 from selenium.common.exceptions import StaleElementReferenceException, WebDriverException
@@ -21,7 +21,6 @@ from selenium.webdriver.support.select import Select
 
 from tests.support.cluster import until
 
-T = TypeVar("T")
 _FLAGS = (
     "--headless --no-sandbox --disable-gpu --disable-quic --no-first-run --disable-dev-shm-usage --no-proxy-server "
     "--disable-background-networking --disable-component-update --disable-sync --hide-scrollbars --window-size=1280,900"

@@ -13,7 +13,7 @@ import tomllib
 import urllib.parse
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TextIO, TypeVar
+from typing import TextIO
 
 from tests.replay.cases import Case, CaseError, load_folder
 from tests.replay.run import Result, run_case
@@ -21,8 +21,6 @@ from tests.replay.scope import Scope, load_scope
 from tests.replay.world import USERS, Target, TargetError, load_users
 from tests.s3_replay import cases as s3_cases
 from tests.s3_replay import run as s3
-
-AnyCase = TypeVar("AnyCase", Case, s3_cases.Case)
 
 
 def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
@@ -81,7 +79,7 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def select(cases: Sequence[AnyCase], only: str) -> list[AnyCase]:
+def select[AnyCase: (Case, s3_cases.Case)](cases: Sequence[AnyCase], only: str) -> list[AnyCase]:
     """The cases that `only` names by row, area or id; all of them when it is empty."""
     wanted = {word.strip() for word in only.split(",") if word.strip()}
     chosen = [case for case in cases if not wanted or wanted & {case.row, case.area, case.id}]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 import eventlet
 from greenlet import GreenletExit
@@ -39,7 +39,6 @@ from tests.support import both_apis
 from tests.support.storage_nodes import Answer, ProxyClient
 
 ACCOUNT, BUCKET = "AUTH_main", "shared"
-_T = TypeVar("_T")
 _PORT = 8080
 _STAMPS = "sim.stamps"
 _SIGNER = Signer("main:owner", "secret")
@@ -178,13 +177,13 @@ class SimSite:
 
     # Observations. Each is None if the site cannot tell at present.
 
-    def replication(self, ask: Callable[[Any], _T]) -> _T | None:
+    def replication[T](self, ask: Callable[[Any], T]) -> T | None:
         return self._observed(lambda: ask(replication_of(self._system.services())))
 
-    def source(self, ask: Callable[[LocalSource], _T]) -> _T | None:
+    def source[T](self, ask: Callable[[LocalSource], T]) -> T | None:
         return self._observed(lambda: ask(LocalSource(self._system, ACCOUNT, BUCKET)))
 
-    def _observed(self, ask: Callable[[], _T]) -> _T | None:
+    def _observed[T](self, ask: Callable[[], T]) -> T | None:
         try:
             return self._observer.run(ask)
         except ReplicationUnavailable, SourceUnavailable:

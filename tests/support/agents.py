@@ -14,7 +14,7 @@ import logging
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.admin.configuration import replica
 from objstore.admin.configuration.settings import node_values
@@ -47,7 +47,6 @@ from objstore.runtime.net.listen import listen
 from tests.support.http import PATIENCE_S, LogLines
 from tests.support.ports import PortBlock
 
-T = TypeVar("T")
 _PROXY, _NODE = 1, 10
 
 
@@ -158,7 +157,7 @@ class Agents:
         """The port of every agent. Each agent has its own address."""
         return self._ports.first
 
-    def blocking(self, call: Callable[..., T], *arguments: Any) -> T:
+    def blocking[T](self, call: Callable[..., T], *arguments: Any) -> T:
         """Runs a blocking call in a native thread while the hub keeps serving."""
         return self._pool.run(call, *arguments)
 

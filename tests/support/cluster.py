@@ -26,7 +26,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from unittest import mock
 from urllib.parse import quote, urlsplit
 
@@ -42,7 +42,6 @@ from tests.support import small_shards, warm
 from tests.support.ports import PortBlock
 from tests.support.proof import proven
 
-T = TypeVar("T")
 PATIENCE_S = 120.0
 """The timeout for work that normally takes a second. It is long enough for a very busy machine."""
 _POLL_S = 0.02
@@ -72,7 +71,7 @@ class Login:
     path: str
 
 
-def until(condition: Callable[[], T], what: str, patience_s: float = PATIENCE_S, poll_s: float = _POLL_S) -> T:
+def until[T](condition: Callable[[], T], what: str, patience_s: float = PATIENCE_S, poll_s: float = _POLL_S) -> T:
     """Polls until condition() is true and returns its value. Raises AssertionError after patience_s."""
     deadline = time.monotonic() + patience_s
     while True:

@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress, is_hash
@@ -18,7 +17,6 @@ from objstore.storage.packed.objects import ObjectParts, consistently, look_up
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of
 from objstore.storage.replicas import DamagedObject
 
-T = TypeVar("T")
 _RECOVERY_S = 20.0
 
 
@@ -100,7 +98,7 @@ def listed(directory: str) -> list[str]:
         return []
 
 
-def _patiently(read: Callable[[], T]) -> T:
+def _patiently[T](read: Callable[[], T]) -> T:
     """Repeats a read while a server is creating or recovering the log."""
     deadline = time.monotonic() + _RECOVERY_S
     while True:

@@ -19,12 +19,9 @@ import subprocess
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
-from typing import ParamSpec, TypeVar
 
 from tests.support.packages import ToolsMissing, programs
 
-P = ParamSpec("P")
-T = TypeVar("T")
 _CLONE_NEWNET = 0x40000000
 _NOWHERE = "02:00:00:00:00:fe"
 """An unused hardware address."""
@@ -125,7 +122,7 @@ class Network:
         """Returns a command prefix that runs a command in the node's network."""
         return ["ip", "netns", "exec", self._name_of(name)]
 
-    def call(self, name: str, function: Callable[P, T], *arguments: P.args, **named: P.kwargs) -> T:
+    def call[**P, T](self, name: str, function: Callable[P, T], *arguments: P.args, **named: P.kwargs) -> T:
         """Calls a function in a thread whose sockets belong to the node's network."""
         if name not in self._callers:
             self._callers[name] = ThreadPoolExecutor(_CALLS_AT_ONCE, name, _enter, (self._name_of(name),))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import TypeVar
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.daemon.pass_ import PassJob, PassScope
@@ -15,8 +14,7 @@ from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
 from objstore.runtime.disk.devices import Devices
 
-J = TypeVar("J", bound=PassJob)
-JobsIn = Callable[[Location, str, int, int], Iterator[J]]
+type JobsIn[J: PassJob] = Callable[[Location, str, int, int], Iterator[J]]
 """Yields the jobs of one account, and may raise UnreadableDatabase.
 
 The arguments are the database, the drive's name, its index among the primaries, and the number of primaries.
@@ -30,7 +28,7 @@ class UnreadableAccountJob(PassJob):
     reason: str
 
 
-def jobs_of_accounts(
+def jobs_of_accounts[J: PassJob](
     devices: Devices,
     ring: Ring,
     addresses: frozenset[str],
@@ -48,7 +46,7 @@ def jobs_of_accounts(
                 yield UnreadableAccountJob(f"{name}/{ACCOUNTS}", name, str(error))
 
 
-def _jobs_of_device(
+def _jobs_of_device[J: PassJob](
     devices: Devices, ring: Ring, device: str, device_id: int, scope: PassScope, jobs_in: JobsIn[J], select: Select
 ) -> Iterator[J | UnreadableAccountJob]:
     path = devices.path(device)

@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
-from typing import TypeVar
 
 SHARED_FOR_S = 3600.0
 """How long after an account becomes due each node reaps only its own share."""
-T = TypeVar("T")
 
 
 def is_reaped_locally(container: str, index: int, primary_count: int, overdue_s: float) -> bool:
@@ -27,7 +25,7 @@ def is_reaped_locally(container: str, index: int, primary_count: int, overdue_s:
     return int.from_bytes(digest, "big") % primary_count == index
 
 
-def targets_for_replica(targets: Sequence[T], place: int, place_count: int) -> list[T]:
+def targets_for_replica[T](targets: Sequence[T], place: int, place_count: int) -> list[T]:
     """Returns the update targets for the replica at index `place` of `place_count`.
 
     Together the replicas update all targets, and each replica updates at least one.

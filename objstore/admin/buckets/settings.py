@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from objstore.admin.buckets import encryption, object_lock, public_access, trash, website
 from objstore.client.s3 import S3Client, response_document
@@ -13,13 +13,12 @@ from objstore.core.quota import limit_of
 from objstore.core.sizes import describe_size, parse_size
 from objstore.http.s3_documents import document, text_in
 
-T = TypeVar("T")
 _QUOTA = "x-container-meta-quota-bytes"
 _YES, _NO = ("on", "yes", "true"), ("off", "no", "false", "none")
 
 
 @dataclass(frozen=True, slots=True)
-class BucketSetting(Generic[T]):
+class BucketSetting[T]:
     """One setting, whose values have the type T and can be written as JSON.
 
     name: The name of the option without its dashes.

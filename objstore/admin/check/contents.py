@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 from zlib import crc32
 
 from objstore.admin.check.context import CheckContext
@@ -28,7 +28,6 @@ from objstore.core.stubs import STUB
 from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow, ReplicaDescription, RowContents
 from objstore.wire.container_update import listing_values
 
-T = TypeVar("T")
 _AUDIT_S = 3600.0
 """The audit of a large file gives way to clients."""
 _MISCOUNT = "a replica's counts or current versions do not match its rows"
@@ -160,7 +159,7 @@ def _digest(size: int, etag: str) -> int:
     return crc32(f"{size} {etag}".encode())
 
 
-def _of_majority(values: Collection[T], replica_count: int) -> T | None:
+def _of_majority[T](values: Collection[T], replica_count: int) -> T | None:
     """Returns the value that all of these have, or else that of most of a database's replicas, or None."""
     ((value, count),) = Counter(values).most_common(1)
     return value if count == len(values) or count >= majority(replica_count) else None

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from objstore.config.cluster import Cluster
 from objstore.core.part_power import partition_at
@@ -37,7 +37,6 @@ _RETRY_PAUSES_S = (0.5, 2.0, 5.0)
 _CALLS_AT_ONCE = 32
 _RESPONSE_BYTES_MAX = 256 << 20
 
-T = TypeVar("T")
 NodeNames = Mapping[tuple[str, int], str]
 """The name of the node of each server that is known, by the server's address."""
 
@@ -181,13 +180,13 @@ class ClusterDrives:
                 self.silent.setdefault(drive.label, reason)
         return None
 
-    def each(self, drives: Iterable[RingDrive], function: Callable[[RingDrive], T | None]) -> dict[RingDrive, T]:
+    def each[T](self, drives: Iterable[RingDrive], function: Callable[[RingDrive], T | None]) -> dict[RingDrive, T]:
         """Calls a function for the drives that are not silent, concurrently. Returns the results other than None."""
         asked = [drive for drive in drives if drive.label not in self.silent]
         results = bounded_map(_CALLS_AT_ONCE, function, asked)
         return {drive: result for drive, result in zip(asked, results, strict=True) if result is not None}
 
-    def scatter(
+    def scatter[T](
         self, operation: CheckOperation, argument: str, items: Mapping[T, Iterable[RingDrive]]
     ) -> dict[T, dict[RingDrive, Any]]:
         """Sends each drive its items in one request. Returns the result of each item from each drive that responds."""

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
-from typing import TypeVar
 
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import describe, look_up
@@ -22,8 +21,6 @@ from objstore.core.names import quoted
 from objstore.peers.node_client import Reply
 from objstore.peers.queue_rows import ROWS_AT_ONCE
 from objstore.wire.container_update import ContainerUpdate, update_request
-
-T = TypeVar("T")
 
 
 def restore_object_rows(context: CheckContext, listing: ListingState, root: ListingState) -> bool:
@@ -78,7 +75,7 @@ def _send(context: CheckContext, path: str, drive: RingDrive, rows: Sequence[Con
     return isinstance(reply, Reply) and reply.is_success
 
 
-def _batches(items: Iterable[T]) -> Iterator[list[T]]:
+def _batches[T](items: Iterable[T]) -> Iterator[list[T]]:
     waiting = iter(items)
     while some := list(islice(waiting, ROWS_AT_ONCE)):
         yield some

@@ -10,7 +10,7 @@ import hmac
 import logging
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.directory import ClusterDirectory
@@ -28,7 +28,6 @@ from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import shutdown
 
-T = TypeVar("T")
 _NAME = "configuration"
 _QUIET = logging.Logger("objstore.config.register", logging.CRITICAL)
 """The caller reports the outcome once, instead of each refused connection."""
@@ -93,7 +92,7 @@ class _StoredRegister:
     def close(self) -> None:
         green.in_hub(lambda: shutdown.run(self._hooks))
 
-    def _call(self, request: Callable[[SealedRegisters], T]) -> T:
+    def _call[T](self, request: Callable[[SealedRegisters], T]) -> T:
         keys = self._keys()
         return green.in_hub(lambda: request(self._opened(keys)))
 

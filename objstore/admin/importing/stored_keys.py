@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.options import CheckOptions
@@ -22,8 +21,6 @@ from objstore.core.entries import key_of, whole_key
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import AFTER_IDS
 from objstore.http.client.peer_identity import calling_as
-
-_T = TypeVar("_T")
 
 
 class StoredKeys:
@@ -58,7 +55,7 @@ class StoredKeys:
 
         return self.run(read) if keys else set()
 
-    def run(self, work: Callable[[CheckContext], _T]) -> _T:
+    def run[T](self, work: Callable[[CheckContext], T]) -> T:
         silent = self._context.drives.silent
         silent.clear()
         result = self._thread.submit(work, self._context).result()

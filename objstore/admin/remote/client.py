@@ -10,7 +10,7 @@ from __future__ import annotations
 import http.client
 import json
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from objstore import __version__
@@ -23,8 +23,6 @@ from objstore.cluster.agent.rpc import PLAN_S
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus, is_success
-
-T = TypeVar("T")
 
 
 class ConsoleError(DomainError):
@@ -60,7 +58,7 @@ class ConsoleClient:
         self._version = ""
         self._token = ""
 
-    def request(
+    def request[T](
         self, read: Callable[[Fields], T], method: str, *path: str, fields: Mapping[str, Any] | None = None
     ) -> T:
         """Sends a request and returns read(response). `path` holds the unquoted segments below /api/v1/."""

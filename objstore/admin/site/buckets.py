@@ -7,7 +7,7 @@ import re
 import secrets
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.admin.reports.stored_buckets import cluster_buckets
 from objstore.admin.site.ledger import FieldValues
@@ -39,7 +39,6 @@ _RECEIVED = "objstore-replication-received"
 _PIECE = re.compile(r"(x-\w+-sysmeta-.*?)(-ids)?(-\d+)?")
 """The pieces of a long value are one field, and so are a policy and the IDs of its principals."""
 _REMOVED_AT_ONCE, _PURGE_ATTEMPTS = 8, 3
-_Info = TypeVar("_Info", AccountInfo, ContainerInfo)
 
 
 class AppliedDifferently(SiteError):
@@ -255,7 +254,7 @@ def _differences(before: FieldValues, after: FieldValues) -> dict[str, str]:
     return {name: new.get(name, "") for name in old | new if old.get(name) != new.get(name)}
 
 
-def _checked(info: _Info) -> _Info:
+def _checked[Info: (AccountInfo, ContainerInfo)](info: Info) -> Info:
     if not info.exists and info.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
         raise SiteError(f"too few of its servers responded (status {info.status})")
     return info

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from objstore.authz.access_keys import AccessKey, UserDirectoryUnavailable
 from objstore.authz.iam.directory import IamDirectory
@@ -19,7 +19,6 @@ IDENTITIES = "objstore.identities"
 """The environ key of the IdentityService. It is set before the first filter of a client pipeline runs."""
 KEYSTONE_ID = re.compile(r"[0-9a-f]{32}(?:[0-9a-f]{32})?")
 """The form of the IDs that Keystone gives to projects and users."""
-T = TypeVar("T")
 
 
 class IdentitiesUnavailable(UserDirectoryUnavailable):
@@ -61,7 +60,7 @@ class IdentityService(Protocol):
         fresh: Include every change that was acknowledged before this call. Otherwise it may be a second old.
         """
 
-    def change(self, account: str, owner: str, apply: Callable[[IamDirectory], T]) -> T:
+    def change[T](self, account: str, owner: str, apply: Callable[[IamDirectory], T]) -> T:
         """Applies a function to a copy of the current directory, stores the copy, and returns the function's result.
 
         The function is called again if another change intervenes. If it raises, nothing is stored. The IDs of

@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TypeVar
 
 from objstore.admin.importing.identities.passes import LEFT_OUT, import_identities
 from objstore.admin.importing.minio_admin import MinioAdmin, is_minio
@@ -26,7 +25,6 @@ from objstore.client.login import PasswordV1
 from objstore.client.s3 import S3Client, S3Credentials
 from objstore.copying.s3.listing import bucket_names
 
-_T = TypeVar("_T")
 _UNKNOWN_KEY = "the source does not know the access key"
 _SEGMENTS = ("_segments", "+segments")
 
@@ -123,7 +121,7 @@ class StoreReader:
             names = [entry.name for entry in self._old.containers()]
         return [(name, name) for name in sorted(set(names), key=lambda name: (not name.endswith(_SEGMENTS), name))]
 
-    def _from_source(self, read: Callable[[], _T]) -> _T:
+    def _from_source[T](self, read: Callable[[], T]) -> T:
         try:
             return read()
         except Stopped:

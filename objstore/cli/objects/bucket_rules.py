@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
@@ -17,11 +17,8 @@ class NamedRule(Protocol):
     def id(self) -> str: ...
 
 
-Rule = TypeVar("Rule", bound=NamedRule)
-
-
 @dataclass(frozen=True, slots=True)
-class RuleActions(Generic[Rule]):
+class RuleActions[Rule: NamedRule]:
     """The actions that change one kind of rules. Each shows the rules afterwards, and returns the exit code.
 
     command: The word after `objstore bucket`.

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.cli.ring_builder.parser import DEVICE_OPTIONS
 from objstore.cli.ring_builder.session import EXIT_OK, RingBuilderCommandError, RingBuilderSession, table
@@ -15,8 +15,6 @@ from objstore.ring.builder.new_device import NewDevice, normal_host, parsed_devi
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.heirs import as_heirs
 from objstore.ring.model import Device
-
-Value = TypeVar("Value")
 
 _REQUIRED = ("zone", "ip", "port", "device", "weight")
 
@@ -186,21 +184,21 @@ def _parsed_search(text: str) -> DeviceSearch:
     return _parsed(partial(parsed_search, text))
 
 
-def _parsed(parse: Callable[[], Value]) -> Value:
+def _parsed[Value](parse: Callable[[], Value]) -> Value:
     try:
         return parse()
     except ValueError as error:
         raise RingBuilderCommandError(str(error)) from None
 
 
-def _pairs(session: RingBuilderSession, kind: Callable[[str], Value], field: str) -> list[tuple[str, Value]]:
+def _pairs[Value](session: RingBuilderSession, kind: Callable[[str], Value], field: str) -> list[tuple[str, Value]]:
     words = session.arguments.pairs
     if not words or len(words) % 2:
         raise RingBuilderCommandError(f"expected pairs of a device and its {field}; see --help")
     return [(words[n], _converted(kind, field, words[n + 1])) for n in range(0, len(words), 2)]
 
 
-def _converted(kind: Callable[[str], Value], field: str, text: str) -> Value:
+def _converted[Value](kind: Callable[[str], Value], field: str, text: str) -> Value:
     try:
         return kind(text)
     except ValueError as error:

@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
-
-L = TypeVar("L")
-R = TypeVar("R")
 
 
-def merge_join(
+def merge_join[L, R](
     left: Iterable[L], right: Iterable[R], left_name: Callable[[L], str], right_name: Callable[[R], str]
 ) -> Iterator[tuple[L, R | None]]:
     """Yields every item of `left` with the item of `right` that has the same name, or with None.

@@ -14,12 +14,9 @@ from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from enum import Enum
 from queue import Empty, SimpleQueue
-from typing import TypeVar
 
 from objstore.client.errors import ClientError, Stopped
 
-T = TypeVar("T")
-R = TypeVar("R")
 TICK_S = 0.1
 _WAITING_PER_THREAD = 4
 _SMALL_BYTES = 128 << 10
@@ -207,7 +204,7 @@ class Workers:
             except OSError as error:
                 return _failed(job, _describe(error))
 
-    def pieces(self, items: Sequence[T], do: Callable[[T], R]) -> list[R]:
+    def pieces[T, R](self, items: Sequence[T], do: Callable[[T], R]) -> list[R]:
         """Calls do() for every part of one file, limited by the slots, and returns the results in order.
 
         The first error is raised, and cancels the parts that have not started.
@@ -231,7 +228,7 @@ class Workers:
                 raise
 
 
-def _taken(queue: SimpleQueue[T]) -> list[T]:
+def _taken[T](queue: SimpleQueue[T]) -> list[T]:
     """Returns the items of a queue. It waits at most one tick for the first."""
     with suppress(Empty):
         return [queue.get(timeout=TICK_S), *(queue.get() for _ in range(queue.qsize()))]

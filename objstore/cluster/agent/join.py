@@ -23,7 +23,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TypeVar
 
 from objstore.cluster.agent.admission import Applicant
 from objstore.cluster.agent.authority import request_certificates
@@ -57,7 +56,6 @@ from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free
 
-T = TypeVar("T")
 _JOIN_S = 30.0
 _RESPONSE_BYTES_MAX = 8 << 20
 
@@ -326,7 +324,7 @@ class JoinSteps:
             f"{format_address((device.ip, device.port))}/{device.device}" for device in devices if device is not None
         }
 
-    def _with_any_key(self, call: Callable[[], T]) -> T:
+    def _with_any_key[T](self, call: Callable[[], T]) -> T:
         """Calls the coordinator with each accepted key in turn, because a rotation may be in progress. Raises
         KeyReplaced."""
         for key in self._key.accepted:

@@ -15,7 +15,6 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from objstore.cluster.agent.admission import (
     DRIVES_MAX,
@@ -86,7 +85,6 @@ from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import control
 
-T = TypeVar("T")
 _TICKS_PER_MS = 100
 DRIVES_S = 2.0
 """How long a round, or a report of this node's state, waits for the node's drives."""
@@ -575,7 +573,7 @@ class Agent:
     def _unavailable(self) -> tuple[str, ...]:
         return self._read_drives(self._drive_monitor.unavailable, ())
 
-    def _read_drives(self, look: Callable[[str], T], unknown: T) -> T:
+    def _read_drives[T](self, look: Callable[[str], T], unknown: T) -> T:
         """Calls the function with this node's name. Returns `unknown` after DRIVES_S, so that a hung drive cannot stop
         the rounds."""
         me = self.membership.me

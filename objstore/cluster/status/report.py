@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.directory import ClusterDirectory
@@ -52,8 +52,6 @@ from objstore.runtime.disk import presence
 from objstore.runtime.disk.minio_drives import awaiting_retry
 from objstore.runtime.net.listen import local_host
 from objstore.runtime.process import control
-
-_R = TypeVar("_R", EventBacklog, ReplicationLag, ShardingReport)
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,9 +180,9 @@ def _moves(directory: ClusterDirectory, now_s: float) -> list[MoveReport]:
     return list({(move.account, move.container): move for move in found}.values())
 
 
-def _latest_reports(
-    directory: ClusterDirectory, parse: Callable[[dict[str, Any]], list[_R]], subject: Callable[[_R], str]
-) -> list[tuple[str, _R]]:
+def _latest_reports[R: (EventBacklog, ReplicationLag, ShardingReport)](
+    directory: ClusterDirectory, parse: Callable[[dict[str, Any]], list[R]], subject: Callable[[R], str]
+) -> list[tuple[str, R]]:
     """Returns the latest report about each subject, with its node. A node that was stopped leaves an older one."""
     found = []
     for node, path in recon_directories(directory).items():

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import accumulate
-from typing import TypeVar
 
 from objstore.client.s3 import S3Client, S3Refused, response_document
 from objstore.copying.bodies import md5_of, opened, stored_md5s
@@ -33,8 +32,6 @@ from objstore.http.status import HTTPStatus
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 PARTS_AT_ONCE = 4
-_T = TypeVar("_T")
-_R = TypeVar("_R")
 
 
 class S3Store:
@@ -138,5 +135,5 @@ def bucket_facts(s3: S3Client, bucket: str) -> TargetFacts:
         return TargetFacts(is_versioned=True)
 
 
-def _each(items: Sequence[_T], do: Callable[[_T], _R]) -> list[_R]:
+def _each[T, R](items: Sequence[T], do: Callable[[T], R]) -> list[R]:
     return bounded_map(PARTS_AT_ONCE, do, items)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from objstore.client.errors import ClientError
 from objstore.client.exchange import ReplayableBody
@@ -30,12 +30,10 @@ ENCRYPTION, VERSION_ID = "x-amz-server-side-encryption", "x-amz-version-id"
 SINGLE_BYTES_MAX = 5 << 30
 CHECKSUMS = ("crc32", "crc32c", "crc64nvme", "sha1", "sha256")
 """The algorithms that most stores accept."""
-_T = TypeVar("_T")
-_R = TypeVar("_R")
 
 
 class ConcurrentMap(Protocol):
-    def __call__(self, items: Sequence[_T], do: Callable[[_T], _R], /) -> list[_R]: ...
+    def __call__[T, R](self, items: Sequence[T], do: Callable[[T], R], /) -> list[R]: ...
 
 
 class PartSource(NamedTuple):

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.errors import InsufficientStorage, NotFound
@@ -37,9 +37,6 @@ from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.sql import Connection
 from objstore.wire.container_change import CLOSED_ITEM, is_confirmed
 from objstore.wire.shard_range import ShardRange
-
-T = TypeVar("T")
-
 
 _Pending = ObjectRow | DeletionStep | ContainerCreation
 _PARSERS: dict[int, Callable[[tuple[Any, ...]], _Pending]] = {
@@ -321,7 +318,7 @@ class ContainerBroker:
         info = newest.info.with_counts(old.object_count, old.bytes_used, old.unlisted_count)
         return ContainerState(info, SHARDING, newest.layout)
 
-    def view(
+    def view[T](
         self, read_more: Callable[[Connection, ContainerState], T], *, is_complete: bool
     ) -> tuple[ContainerState, T | None]:
         """Returns the state and the result of read_more(), both of one moment. See Database.view(). Raises NotFound.
@@ -541,7 +538,7 @@ class ContainerBroker:
 
         return self._change(change, may_log=is_final, changes_settings=True)
 
-    def _change(
+    def _change[T](
         self,
         change: Callable[[Connection], tuple[T, list[bytes] | None]],
         *,

@@ -16,18 +16,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from objstore.db.pending import codec
 
-Row = TypeVar("Row")
 _SECTOR_BYTES = 512
 _UNREADABLE = (ValueError, TypeError, AttributeError, OverflowError)
 """A damaged record in a pending file can hold any values."""
 
 
 @dataclass(slots=True)
-class PendingContents(Generic[Row]):
+class PendingContents[Row]:
     """rows: In order of arrival.
     torn_count: The number of places that a crash explains.
     damaged_count: The number of places at which acknowledged rows may be lost.
@@ -38,7 +37,9 @@ class PendingContents(Generic[Row]):
     damaged_count: int = 0
 
 
-def read_contents(data: bytes, to_row: Callable[[tuple[Any, ...]], Row], verified: bytes = b"") -> PendingContents[Row]:
+def read_contents[Row](
+    data: bytes, to_row: Callable[[tuple[Any, ...]], Row], verified: bytes = b""
+) -> PendingContents[Row]:
     """to_row: Raises ValueError or TypeError for a malformed tuple.
     verified: Further records, from the row journal. Its checksums leave no torn ones.
     """
@@ -63,7 +64,7 @@ def read_contents(data: bytes, to_row: Callable[[tuple[Any, ...]], Row], verifie
     return found
 
 
-def _add_unreadable(
+def _add_unreadable[Row](
     found: PendingContents[Row], piece: bytes, offset: int, to_row: Callable[[tuple[Any, ...]], Row]
 ) -> None:
     written = piece.rstrip(b"\0")

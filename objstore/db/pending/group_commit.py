@@ -12,17 +12,15 @@ harmless.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from objstore.runtime.green import Future, sleep
-
-Key = TypeVar("Key")
 
 BATCH_RECORDS_MAX = 1000
 """The largest number of records in one write. Further records wait for the next write, so the lock is held briefly."""
 
 
-class AppendGroups(Generic[Key]):
+class AppendGroups[Key]:
     """The group commit queues of a process, one for each key.
 
     write(key, records) makes records durable. If it raises, the whole group fails.

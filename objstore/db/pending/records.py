@@ -25,7 +25,7 @@ import errno
 import os
 import re
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import decode
@@ -44,7 +44,6 @@ A longer run is cut off, which requires a new file. For a short run, the syncs o
 have to reopen it would cost more than reading the padding again.
 """
 
-Row = TypeVar("Row")
 _LATER_ITEMS = (0, None, None)
 """The default values of the optional items at the end of a container's record."""
 _BLOCK_BYTES = 4096
@@ -106,7 +105,7 @@ def container_row(items: tuple[Any, ...]) -> ContainerRow:
     )
 
 
-def parse(data: bytes, to_row: Callable[[tuple[Any, ...]], Row]) -> tuple[list[Row], int]:
+def parse[Row](data: bytes, to_row: Callable[[tuple[Any, ...]], Row]) -> tuple[list[Row], int]:
     """Returns the rows in order of arrival, and the number of unreadable records."""
     found = read_contents(data, to_row)
     return found.rows, found.torn_count + found.damaged_count

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.core.object_row import ObjectRow
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
@@ -42,7 +42,6 @@ _STAT = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}
 _ROWS = {ACCOUNTS: "container", CONTAINERS: "object"}
 _COPIED_AT_ONCE = 1000
 _MERGED_AGAIN_MAX = 100_000
-T = TypeVar("T")
 _serials = count()
 
 
@@ -267,7 +266,7 @@ def _take(fs: Fs, arrived: str, own: str) -> bool:
     return True
 
 
-def _change_file(fs: Fs, path: str, change: Callable[[Connection], T]) -> T:
+def _change_file[T](fs: Fs, path: str, change: Callable[[Connection], T]) -> T:
     """Runs one transaction on a file that is not in use yet, and then syncs the file."""
     connection = connect(path)
     try:

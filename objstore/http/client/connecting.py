@@ -6,7 +6,6 @@ import _socket
 import errno
 import os
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from objstore.http.client.errors import ConnectFailed, ConnectTimedOut
 from objstore.http.transport.stream import PlainStream, prepare
@@ -15,8 +14,7 @@ from objstore.runtime.net.listen import format_address
 from objstore.runtime.net.peer_resolver import PeerResolver
 from objstore.runtime.net.resolver import SocketAddress, addresses_of, with_deadlines
 
-S = TypeVar("S")
-Begin = Callable[[PlainStream, float], S]
+type Begin[S] = Callable[[PlainStream, float], S]
 """Takes a new connection and a deadline, and sets up something on it, such as a TLS session. If it raises
 ConnectFailed, it has closed the connection."""
 Resolve = Callable[[str, int, float], list[SocketAddress]]
@@ -41,7 +39,7 @@ def connected(host: str, port: int, timeout_s: float) -> PlainStream:
     return connect_and_begin(_no_setup, host, port, timeout_s)
 
 
-def connect_and_begin(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
+def connect_and_begin[S](begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
     """Opens a connection and returns the result of `begin`. If `begin` fails, the next address is tried as well."""
     deadline = monotonic() + timeout_s
     return connect_to_any(_resolved(addresses_of, host, port, timeout_s), begin, format_address((host, port)), deadline)
@@ -56,7 +54,7 @@ def _resolved(resolve: Resolve, host: str, port: int, timeout_s: float) -> list[
         raise ConnectFailed(f"{host}: {error.strerror or error}") from None
 
 
-def connect_to_any(addresses: Sequence[SocketAddress], begin: Begin[S], peer: str, deadline: float) -> S:
+def connect_to_any[S](addresses: Sequence[SocketAddress], begin: Begin[S], peer: str, deadline: float) -> S:
     """Works like connect_and_begin() on a list of addresses. If all fail, it raises the last one's ConnectFailed.
 
     peer: The name of the peer in error messages.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Generic, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from objstore.http.client.connection import Address, PeerConnection
 from objstore.http.client.errors import PeerError
@@ -28,9 +28,6 @@ class _Closable(Protocol):
     def close(self) -> None: ...
 
 
-Shared = TypeVar("Shared", bound=_Closable)
-
-
 class _Opening(NamedTuple):
     """`caller` is the green thread that has started it."""
 
@@ -40,7 +37,7 @@ class _Opening(NamedTuple):
     done: green.Future
 
 
-class UpgradedConnections(Generic[Shared]):
+class UpgradedConnections[Shared: _Closable]:
     """The connections of one protocol, which are opened in the background when they are first needed.
 
     adopt: Takes an upgraded stream, and a function to call when the connection must not be handed out any more.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar, cast
+from typing import cast
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow, DomainError
 from objstore.http.protocol.framing import ChunkedDecoder, ClosedEarly, FramingError, FramingLimits, LengthDecoder
@@ -18,7 +18,6 @@ _LINE_BYTES = 65536
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 _NO_BODY = BodyReader(cast(RequestStream, None), LengthDecoder(0), b"")
 """The reader that all requests without a body share. It never touches a stream."""
-T = TypeVar("T")
 
 
 class RequestInput:
@@ -141,7 +140,7 @@ class RequestInput:
         if self._rate is not None:
             self._rate.credit(size_bytes)
 
-    def _reading(self, read: Callable[[], T]) -> T:
+    def _reading[T](self, read: Callable[[], T]) -> T:
         if self.failure is not None:
             raise self.failure
         try:

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-lazy from webob import Request, Response
+lazy from webob import Request as Request
+lazy from webob import Response as Response
 
 from objstore.core.errors import BodyTooLarge
 from objstore.http.status import status_line

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from objstore.core.bucket_replication.targets import ReplicationTarget
 from objstore.core.errors import DomainError
 
-T = TypeVar("T")
 REPLICATION_TARGETS = "objstore.replication_targets"
 """The ReplicationTargetService. It is set before the first filter runs."""
 
@@ -23,5 +22,5 @@ class ReplicationTargetService(Protocol):
     def all(self, age_s_max: float = 0.0) -> Mapping[str, ReplicationTarget]:
         """Returns the targets by name, as they were at most age_s_max ago."""
 
-    def change(self, apply: Callable[[dict[str, ReplicationTarget]], T]) -> T:
+    def change[T](self, apply: Callable[[dict[str, ReplicationTarget]], T]) -> T:
         """Changes the targets atomically. The function edits its argument, and may be called several times."""

@@ -16,7 +16,6 @@ from base64 import b64decode
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from objstore.config.boot import PASTE_KEYS, settings_for
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
@@ -53,10 +52,7 @@ class RootSecretSettings(Settings):
     )
 
 
-S = TypeVar("S", bound=RootSecretSettings)
-
-
-def keymaster_settings(
+def keymaster_settings[S: RootSecretSettings](
     settings_class: type[S], section: str, global_conf: Mapping[str, str], local_conf: Mapping[str, str]
 ) -> tuple[S, str]:
     """Returns a keymaster's settings and the name of the file that they came from. Raises ConfigError.

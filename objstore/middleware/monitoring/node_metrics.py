@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeGuard, TypeVar
+from typing import Any, TypeGuard
 
 from cryptography import x509
 
@@ -35,7 +35,6 @@ from objstore.ring.formats.ring_file import RingFileError, load_header
 from objstore.runtime.disk import presence
 from objstore.runtime.telemetry.exposition import MetricDefinition, MetricFamily
 
-T = TypeVar("T")
 _RING_SUFFIX = ".ring.gz"
 
 BUILD = MetricDefinition(
@@ -219,7 +218,7 @@ class NodeMetrics:
                 certificate.add(until_s)
         yield from (last_seen, build, rings, certificate)
 
-    def _read_cached(self, path: Path, read: Callable[[Path], T]) -> T | None:
+    def _read_cached[T](self, path: Path, read: Callable[[Path], T]) -> T | None:
         """Returns read(path), cached for as long as the file is unchanged, or None if the file is unreadable."""
         try:
             status = os.stat(path)

@@ -8,7 +8,6 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from objstore.daemon.audit_record import Verification, verification_of
 from objstore.runtime.concurrency.timed_calls import call_on_drives
@@ -18,8 +17,6 @@ from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.drive_guards import guard_of
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.storage.quarantine import quarantined
-
-T = TypeVar("T")
 
 DEADLINE_S = 1.5
 """A drive that takes longer, or is out of service, is reported as not mounted."""
@@ -61,7 +58,7 @@ class ReconDrives:
 
         return {name: found for name, found in self._each(read).items() if found is not None}
 
-    def _each(self, probe: Callable[[str], T]) -> dict[str, T | None]:
+    def _each[T](self, probe: Callable[[str], T]) -> dict[str, T | None]:
         """Calls probe(name) for all drives concurrently. A drive that fails, times out or is out of service gives
         None."""
 

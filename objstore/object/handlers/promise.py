@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar, cast
+from typing import cast
 
 from objstore.core.errors import Promised
 from objstore.core.timestamp import Timestamp
@@ -29,11 +29,10 @@ from objstore.wire.consistency.times import PRIMARIES, TO, devices_in
 from objstore.wire.entries import KEY_HEAD, PREPARED_ENTRIES, KeyHead
 from objstore.wire.header_values import Header
 
-T = TypeVar("T")
 _POLL_S = 0.05
 
 
-def retry_while_promised(write: Callable[[], T], waits_for: Callable[[Promised], bool]) -> T:
+def retry_while_promised[T](write: Callable[[], T], waits_for: Callable[[Promised], bool]) -> T:
     """Calls write(), and retries until the promise that blocks it is resolved. Raises Promised if `waits_for` returns
     False for it."""
     for _ in range(round(HELD_S / _POLL_S)):

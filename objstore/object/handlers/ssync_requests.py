@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import TypeVar
 
 from objstore.core.errors import BadRequest, ClientDisconnected
 from objstore.core.http.headers import environ_key
@@ -19,9 +18,6 @@ from objstore.wire.fragments import NO_COMMIT
 from objstore.wire.object_change import REPLICATED_HEADERS, REPLICATION
 from objstore.wire.replication.ssync import Subrequest
 from objstore.wire.request import POLICY_INDEX
-
-A = TypeVar("A")
-T = TypeVar("T")
 
 DISCARD_BYTES = 1 << 18
 
@@ -58,7 +54,7 @@ class DetachableBody:
     def readinto(self, buffer: memoryview) -> int:
         return self._read(self._source.readinto, buffer)
 
-    def _read(self, read: Callable[[A], T], argument: A) -> T:
+    def _read[A, T](self, read: Callable[[A], T], argument: A) -> T:
         self._before_read()
         if self._is_detached:
             raise ClientDisconnected("the SSYNC session has ended")

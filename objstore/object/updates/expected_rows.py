@@ -9,15 +9,12 @@ or slow, delays the others by at most the timeout.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Generic, TypeVar
 
 from objstore.object.updates.wait_queue import WaitQueue, WaitTicket
 from objstore.runtime.green import call_after
 
-Target = TypeVar("Target")
 
-
-class ExpectedRows(Generic[Target]):
+class ExpectedRows[Target]:
     """The announced rows, by target. Only the hub's thread may use it.
 
     patience_s: The longest wait for announced rows.
@@ -70,7 +67,7 @@ class ExpectedRows(Generic[Target]):
                 self._waiters.set_result_now(ticket, True)
 
 
-class RowAnnouncement(Generic[Target]):
+class RowAnnouncement[Target]:
     __slots__ = ("_arrivals", "_targets")
 
     def __init__(self, arrivals: ExpectedRows[Target], targets: Iterable[Target]) -> None:

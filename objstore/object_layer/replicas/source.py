@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
-from typing import TypeVar
 
 from objstore.copying.stores import SourceUnavailable
 from objstore.copying.version import ObjectVersion
@@ -28,7 +27,6 @@ from objstore.object_layer.service import ObjectService
 SOURCE_FILTERS = ("versioned_writes", "symlink")
 """The filters that the pipeline of a LocalSource needs, besides those that decrypt."""
 _FORMAT_ATTEMPTS = 3
-_Found = TypeVar("_Found")
 
 
 class LocalSource:
@@ -56,7 +54,7 @@ class LocalSource:
         with self._reader(key, with_bodies=False) as reader:
             format_of(reader.request.info).mark_hidden(reader.store, reader.request.path, expired_before_s)
 
-    def _found(self, key: str, find: Callable[[VersionFinder], _Found], *, with_bodies: bool) -> _Found:
+    def _found[Found](self, key: str, find: Callable[[VersionFinder], Found], *, with_bodies: bool) -> Found:
         """Calls find() in the key's current format, and again if a conversion has reached the key meanwhile."""
         for _ in range(_FORMAT_ATTEMPTS):
             with self._reader(key, with_bodies=with_bodies) as reader:

@@ -10,15 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.runtime import green
 from objstore.runtime.concurrency import cohorts
 from objstore.runtime.concurrency.watch import ManualWatch
 from objstore.runtime.disk import waits
 from objstore.runtime.green import monotonic
-
-T = TypeVar("T")
 
 HOLD_S = 0.003
 WAIT_S = 0.25
@@ -53,7 +51,7 @@ class DriveGate:
             self.opens_at = monotonic() + PAUSE_S
 
 
-Step = tuple[DriveGate, Callable[[], T | None]]
+type Step[T] = tuple[DriveGate, Callable[[], T | None]]
 """A function that reads one drive. It returns None if it cannot give a result."""
 
 
@@ -112,7 +110,7 @@ class ReadingThread:
         self._waiting: list[_Read] = []
         self._is_busy = False
 
-    def read(self, steps: Sequence[Step[T]]) -> list[T] | None:
+    def read[T](self, steps: Sequence[Step[T]]) -> list[T] | None:
         """Runs the steps in order and returns their results. Raises any error of a step.
 
         Returns None if a step does, or if its drive is slow.

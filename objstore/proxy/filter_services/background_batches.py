@@ -5,19 +5,17 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Generic, TypeVar
 
 from objstore.http.wsgi.events import EventQueueError
 from objstore.runtime import green
 
-T = TypeVar("T")
 WAITING_MAX = 2000
 """The most items that wait for the next batch. Further ones are dropped."""
 _WARNING_INTERVAL_S = 60.0
 _log = logging.getLogger("objstore.events")
 
 
-class BackgroundBatches(Generic[T]):
+class BackgroundBatches[T]:
     """One batch is stored at a time, by a green thread that ends when nothing is left.
 
     what: Names the items in the log.

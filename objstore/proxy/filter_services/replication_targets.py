@@ -8,7 +8,6 @@ from __future__ import annotations
 import hmac
 import random
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 
 from objstore.core.bucket_replication.targets import ReplicationTarget, dump_targets, load_targets
 from objstore.http.wsgi.environ import WSGIApp
@@ -17,7 +16,6 @@ from objstore.proxy.register import VALUE_BYTES_MAX, RegisterUnavailable, Sealed
 from objstore.proxy.services import Services
 from objstore.runtime import green
 
-T = TypeVar("T")
 _NAME = "all"
 _CHANGE_S, _PAUSE_S = 30.0, 0.05
 
@@ -44,7 +42,7 @@ class StoredReplicationTargets:
             self._known = now_s, etag, targets
         return targets
 
-    def change(self, apply: Callable[[dict[str, ReplicationTarget]], T]) -> T:
+    def change[T](self, apply: Callable[[dict[str, ReplicationTarget]], T]) -> T:
         give_up_s = green.monotonic() + _CHANGE_S
         try:
             while green.monotonic() < give_up_s:

@@ -11,7 +11,7 @@ import random
 import secrets
 from collections.abc import Callable
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from objstore.authz.access_keys import AccessKey, CombinedAccessKeys, Identify
 from objstore.authz.iam.chosen_keys import is_chosen_id
@@ -42,7 +42,6 @@ from objstore.proxy.register import SealedRegisters
 from objstore.proxy.services import Services
 from objstore.runtime import green
 
-T = TypeVar("T")
 _MARK_S = 0.5
 _NEW_KEY_S = 0.05
 """A key that the cached directory lacks may be new. The directory is read again if it is older than this."""
@@ -218,7 +217,7 @@ class StoredIdentities:
 
     # Changes
 
-    def change(self, account: str, owner: str, apply: Callable[[IamDirectory], T]) -> T:
+    def change[T](self, account: str, owner: str, apply: Callable[[IamDirectory], T]) -> T:
         # The changes of one worker take turns, so that only workers compete for the conditional write.
         give_up_s = green.monotonic() + _CHANGE_S
         while (running := self._changing.get(owner)) is not None:
@@ -248,7 +247,7 @@ class StoredIdentities:
             green.sleep(random.uniform(0, _PAUSE_S))
         raise IdentitiesUnavailable(f"the IAM directory of the account {owner!r} is changed too often")
 
-    def _change(self, account: str, owner: str, apply: Callable[[IamDirectory], T], give_up_s: float) -> T:
+    def _change[T](self, account: str, owner: str, apply: Callable[[IamDirectory], T], give_up_s: float) -> T:
         attempts: dict[str, T] = {}
         claimed: set[str] = set()
         while green.monotonic() < give_up_s:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import ReplicaSlots
@@ -27,7 +27,6 @@ Item = dict[str, Any]
 Pages = Mapping[int, Mapping[str, Item]]
 """The items of each member that counts, by name, in the order of the listing."""
 _ROUNDS_MAX = 100
-P = TypeVar("P")
 
 
 class Undecided(Exception):
@@ -89,7 +88,7 @@ def majority_rows(calls: PrimaryCalls, timeout_s: float, bytes_max: int) -> list
     return list(pages.values())
 
 
-def _read_pages(
+def _read_pages[P](
     calls: PrimaryCalls, timeout_s: float, bytes_max: int, parse: Callable[[Mapping[str, str], bytes], P | None]
 ) -> dict[int, P]:
     pages, in_sync = {}, InSyncReplicas(calls.seats)

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 from random import randrange
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from objstore.consistency.conflicts import (
     ATTEMPTS,
@@ -67,16 +67,13 @@ class WriteConflict(NamedTuple):
     retry_at: Timestamp
 
 
-_Outcome = TypeVar("_Outcome")
-
-
-def write_after(
+def write_after[Outcome](
     stamp: Timestamp,
     clock: Clock,
     send: Callable[[Timestamp], ReplicatedWrite],
-    resolve: Callable[[WriteConflict], _Outcome | None],
+    resolve: Callable[[WriteConflict], Outcome | None],
     replies_of: Callable[[ReplicatedWrite], Sequence[WriteReply]],
-) -> Sent | _Outcome:
+) -> Sent | Outcome:
     """Sends a write with this timestamp, and with later ones while it conflicts.
 
     resolve: Returns the outcome of a conflict, or None for another attempt. It must bound the number of attempts.

@@ -10,7 +10,7 @@ import json
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, replace
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlencode
 
 from objstore.core.bucket_replication.progress import (
@@ -38,7 +38,6 @@ REGISTRY_PATH = f"{ACCOUNT}/{_REGISTRY}"
 REVISION = "revision"
 """The registry's last row, which changes after the flows do. A node can then watch them without listing them."""
 _PAGE = 1000
-_T = TypeVar("_T")
 Registry = tuple[list[ReplicationFlow], dict[str, CopierHeartbeat]]
 """All flows, and the heartbeats by node."""
 
@@ -254,7 +253,7 @@ def _row(container: str, name: str, serial: int, content: Mapping[str, Any] | No
     return ContainerUpdate("PUT", ACCOUNT, container, name, 0, Timestamp(serial), 0, "application/json", text)
 
 
-def _value(kind: type[_T], content: Mapping[str, Any]) -> _T:
+def _value[T](kind: type[T], content: Mapping[str, Any]) -> T:
     """Fields of later releases are ignored."""
     return kind(**{each.name: content[each.name] for each in fields(kind) if each.name in content})  # type: ignore[arg-type]
 

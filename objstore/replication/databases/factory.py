@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from typing import TypeVar
 
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.daemon.context import DaemonContext
@@ -28,10 +27,8 @@ from objstore.ring.reload import ReloadingRing
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.wire.identity import cluster_id
 
-S = TypeVar("S", AccountReplicatorSettings, ContainerReplicatorSettings)
 
-
-def make_replicator(
+def make_replicator[S: (AccountReplicatorSettings, ContainerReplicatorSettings)](
     surroundings: DaemonContext[S], kind: DatabaseKind, kindred: Callable[[Callable[[], Ring]], ReplicationHooks]
 ) -> DatabaseReplicator:
     """Builds a replicator. Raises RingFileError if there is no ring.

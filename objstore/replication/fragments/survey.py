@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from objstore.peers.failure import NodeFailure
 from objstore.peers.fragment_calls import FragmentCalls
@@ -23,7 +23,6 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.wire.replication.fragments import Holding, without_index
 
-T = TypeVar("T")
 BATCH_OBJECTS = 2000
 BATCH_SUFFIXES = 1024
 FOREIGN_SUFFIXES = 32
@@ -31,7 +30,7 @@ FOREIGN_SUFFIXES = 32
 
 
 class CallGuard(Protocol):
-    def call(self, node: ReplicaLocation, request: Callable[[], T | NodeFailure]) -> T | NodeFailure:
+    def call[T](self, node: ReplicaLocation, request: Callable[[], T | NodeFailure]) -> T | NodeFailure:
         """Makes a request to a member, unless its server has recently timed out."""
 
 
@@ -156,7 +155,7 @@ class Survey:
             member, lambda: self.calls.inventory(member, self.local.policy_index, self.partition, suffixes)
         )
 
-    def _request(self, member: ReplicaLocation, call: Callable[[], T | NodeFailure]) -> T | None:
+    def _request[T](self, member: ReplicaLocation, call: Callable[[], T | NodeFailure]) -> T | None:
         result = self.guard.call(member, call)
         if isinstance(result, NodeFailure):
             self.failures[member.id] = result

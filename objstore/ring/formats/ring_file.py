@@ -12,7 +12,7 @@ import struct
 from collections.abc import Callable
 from pathlib import Path
 from types import ModuleType
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 from weakref import WeakValueDictionary
 
 from objstore.core.errors import DomainError
@@ -28,7 +28,6 @@ _PREAMBLE = struct.Struct("!4sH")
 _FORMATS = {v1.VERSION: v1, v2.VERSION: v2}
 _shared: WeakValueDictionary[bytes, Ring] = WeakValueDictionary()
 """The rings that this process is using, by the digest of their files."""
-T = TypeVar("T")
 
 
 class RingFileError(DomainError):
@@ -89,7 +88,7 @@ def _read_header(file: BinaryIO) -> RingHeader:
     return header_json.header_of(_format_of(reader).read_fields(reader))
 
 
-def _opened(path: str | Path, read_from: Callable[[BinaryIO], T]) -> T:
+def _opened[T](path: str | Path, read_from: Callable[[BinaryIO], T]) -> T:
     try:
         with open(path, "rb") as file:
             return read_from(file)

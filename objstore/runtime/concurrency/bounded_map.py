@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar, cast
+from typing import cast
 
 from objstore.runtime import green
 from objstore.runtime.concurrency.time_slice import TimeSlice
 
-T = TypeVar("T")
-R = TypeVar("R")
 
-
-def bounded_map(most: int, function: Callable[[T], R], items: Sequence[T]) -> list[R]:
+def bounded_map[T, R](most: int, function: Callable[[T], R], items: Sequence[T]) -> list[R]:
     """Returns function(item) for every item, in the order of the items. At most `most` calls run at a time.
 
     Raises the first error that a call raised. Calls that have not started by then are skipped. No call is still running
@@ -47,7 +44,7 @@ def bounded_map(most: int, function: Callable[[T], R], items: Sequence[T]) -> li
     return cast("list[R]", results)
 
 
-def both(first: Callable[[], T], second: Callable[[], R]) -> tuple[T, R]:
+def both[T, R](first: Callable[[], T], second: Callable[[], R]) -> tuple[T, R]:
     """Calls two functions concurrently, as bounded_map() does, and returns their results."""
     functions: list[Callable[[], object]] = [first, second]
     return cast("tuple[T, R]", tuple(bounded_map(2, lambda function: function(), functions)))

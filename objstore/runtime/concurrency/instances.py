@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import weakref
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class Instances(Generic[T]):
+class Instances[T]:
     """Unlike a WeakSet, this may be listed while another thread adds to it."""
 
     def __init__(self) -> None:

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from objstore.runtime import green
-
-T = TypeVar("T")
 
 
 class FlightAborted(Exception):
     """The green thread that made the shared call was killed, so the result is unknown."""
 
 
-class SingleFlight(Generic[T]):
+class SingleFlight[T]:
     """The calls in flight, by key. The green threads of one process share an instance."""
 
     def __init__(self) -> None:

@@ -8,16 +8,14 @@ green thread, which keeps its locks and descriptors until the write ends.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar, cast
+from typing import cast
 
 from objstore.runtime import green
-
-T = TypeVar("T")
 
 CHECK_INTERVAL_S = 1.0
 
 
-def unless_stalled(
+def unless_stalled[T](
     function: Callable[[], T],
     check: Callable[[], object],
     *,

@@ -12,14 +12,11 @@ import os
 import weakref
 from collections import deque
 from select import POLLIN, poll
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 _libc = ctypes.CDLL(None)
 
 
-class Mailbox(Generic[T]):
+class Mailbox[T]:
     """An unbounded queue between native threads, on a POSIX semaphore."""
 
     def __init__(self) -> None:

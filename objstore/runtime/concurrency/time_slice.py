@@ -5,12 +5,9 @@ from __future__ import annotations
 import itertools
 import json
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.runtime import green
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 TIME_SLICE_S = 0.005
 ROWS_PER_SLICE = 25
@@ -43,7 +40,7 @@ def yielding_json_loads(text: bytes) -> Any:
     return json.loads(text, object_hook=yield_regularly)
 
 
-def yielding_map(function: Callable[[T], R], items: Sequence[T]) -> list[R]:
+def yielding_map[T, R](function: Callable[[T], R], items: Sequence[T]) -> list[R]:
     """Returns function(item) for every item, and yields to the hub after every ROWS_PER_SLICE items."""
     results: list[R] = []
     for start in range(0, len(items), ROWS_PER_SLICE):

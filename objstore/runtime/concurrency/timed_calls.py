@@ -7,16 +7,12 @@ import threading
 import time
 from collections.abc import Callable, Hashable, Mapping
 from functools import partial
-from typing import TypeVar
-
-K = TypeVar("K", bound=Hashable)
-T = TypeVar("T")
 
 _overdue_at: dict[object, tuple[str, float]] = {}
 """The unfinished calls of call_on_drives(), each with its drive and the time at which it becomes overdue."""
 
 
-def call_with_timeout(asked: Mapping[K, Callable[[], T]], deadline_s: float) -> dict[K, T]:
+def call_with_timeout[K: Hashable, T](asked: Mapping[K, Callable[[], T]], deadline_s: float) -> dict[K, T]:
     """Runs each call in its own thread. Returns the results that arrive within deadline_s, by key and in input order.
 
     A call that stalls is abandoned, and its thread ends with the process. A call should not raise. If it does, it is
@@ -40,7 +36,7 @@ def call_with_timeout(asked: Mapping[K, Callable[[], T]], deadline_s: float) -> 
     return {key: received[key] for key in asked if key in received}
 
 
-def call_on_drives(calls: Mapping[str, Callable[[], T]], deadline_s: float) -> dict[str, T]:
+def call_on_drives[T](calls: Mapping[str, Callable[[], T]], deadline_s: float) -> dict[str, T]:
     """Runs calls like call_with_timeout(). Each key is the path of the drive that the call reads.
 
     A drive on which an earlier call is overdue is skipped, so that a process that checks it repeatedly does not leak a

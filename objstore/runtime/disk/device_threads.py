@@ -22,15 +22,11 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
-from typing import ParamSpec, TypeVar
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.runtime import green
 from objstore.runtime.disk.drive_health import DRIVES, DriveBreaker, DriveCall
 from objstore.runtime.green import ThreadJob, ThreadPool, monotonic
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 SHORT_THREADS = 32
 """The number of threads for the short reads of a drive, and again for its short writes. They start on demand. A small
@@ -67,17 +63,17 @@ class DeviceThreads:
         self._threads: dict[str, _Threads] = {}
         self._of_no_drive = _Threads(None, size)
 
-    def run(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def run[**P, T](self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a function in a thread of the drive, and suspends the green thread until it returns."""
         if green.is_in_pool():
             return function(*args, **kwargs)
         return self.start(device, function, *args, **kwargs).join()
 
-    def start(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> ThreadJob[T]:
+    def start[**P, T](self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> ThreadJob[T]:
         """Starts a function like run(), but returns without waiting for it."""
         return self._start(device, partial(function, *args, **kwargs), DriveCall(), is_short=False)
 
-    def read(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def read[**P, T](self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Works like run(), for a function that may keep running after its caller has stopped waiting.
 
         The function must change nothing but caches, and must take its own locks to do so.
@@ -86,12 +82,12 @@ class DeviceThreads:
             return function(*args, **kwargs)
         return self._start(device, partial(function, *args, **kwargs), DriveCall(is_read=True), is_short=False).join()
 
-    def run_short(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def run_short[**P, T](self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         if green.is_in_pool():
             return function(*args, **kwargs)
         return self._start(device, partial(function, *args, **kwargs), DriveCall(), is_short=True).join()
 
-    def run_batch(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def run_batch[**P, T](self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Works like run_short(), but does not block the hub.
 
         The writes of a batch share its system calls, and the hub has little to do until it ends. Waking the hub at the
@@ -101,14 +97,14 @@ class DeviceThreads:
             return function(*args, **kwargs)
         return self._start(device, partial(function, *args, **kwargs), DriveCall(), is_short=True, holds=False).join()
 
-    def read_short(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def read_short[**P, T](self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         if green.is_in_pool():
             return function(*args, **kwargs)
         return self._start(
             device, partial(function, *args, **kwargs), DriveCall(is_read=True, is_timed=True), is_short=True
         ).join()
 
-    def open_short(self, device: str, function: Callable[[], T], close: Callable[[T], object]) -> T:
+    def open_short[T](self, device: str, function: Callable[[], T], close: Callable[[T], object]) -> T:
         """Works like read_short(), for a result that must be closed.
 
         If the caller stops waiting, close() receives it.
@@ -153,7 +149,7 @@ class DeviceThreads:
         self._of(device).reads.start(close)
 
     @contextmanager
-    def holding(self, device: str, manager: AbstractContextManager[T]) -> Iterator[T]:
+    def holding[T](self, device: str, manager: AbstractContextManager[T]) -> Iterator[T]:
         """Enters and exits a context manager, such as a file lock, in the drive's threads."""
         value = self.run_short(device, manager.__enter__)
         try:
@@ -167,7 +163,7 @@ class DeviceThreads:
             for pool in (threads.long, threads.reads, threads.writes):
                 pool.close()
 
-    def _start(
+    def _start[T](
         self, device: str, function: Callable[[], T], call: DriveCall, *, is_short: bool, holds: bool = True
     ) -> ThreadJob[T]:
         threads = self._of(device)

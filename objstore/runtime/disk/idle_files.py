@@ -6,15 +6,13 @@ import threading
 import time
 import weakref
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 IDLE_S = 2.0
 """Files are closed after one to two times this long without use."""
 
 
-class IdleFiles(Generic[T]):
+class IdleFiles[T]:
     """Holds a value whose files are closed with its last reference. Any thread may use it.
 
     While it holds a value, it has a native thread of its own, because closing a file may wait for a hung drive.

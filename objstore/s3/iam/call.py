@@ -11,7 +11,6 @@ import re
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Mapping, Sized
 from dataclasses import dataclass
-from typing import TypeVar
 from urllib.parse import quote
 
 from objstore.authz.iam.directory import (
@@ -36,8 +35,6 @@ from objstore.s3.iam.openid import provider_name
 from objstore.s3.iam.query import Fields, QueryParameters, QueryRefused, invalid, iso_time, members
 from objstore.s3.protocol.storage_classes import with_policy
 
-T = TypeVar("T")
-EntryT = TypeVar("EntryT", bound=IamEntry)
 IamAction = Callable[["IamCall"], Fields | None]
 
 IDENTITY_NAME = re.compile(r"[\w+=.@-]{1,64}", re.ASCII)
@@ -108,7 +105,9 @@ class IamCall:
         """Authorizes the action on an identity, with the condition values of its tags and its boundary."""
         self._authorized(kind, identity, "", None)
 
-    def _authorized(self, kind: str, entry: EntryT | None, arn: str, values: ActionValues | None) -> EntryT:
+    def _authorized[EntryT: IamEntry](
+        self, kind: str, entry: EntryT | None, arn: str, values: ActionValues | None
+    ) -> EntryT:
         tags = {} if entry is None else entry.tags
         own = {
             f"{prefix}:resourcetag/{key.lower()}": (value,) for key, value in tags.items() for prefix in ("aws", "iam")
@@ -182,7 +181,7 @@ class IamCall:
 
     # Results
 
-    def page(self, name: str, items: Mapping[str, T], render: Callable[[T], Content]) -> Fields:
+    def page[T](self, name: str, items: Mapping[str, T], render: Callable[[T], Content]) -> Fields:
         """Returns one page of a listing, in the order of the keys."""
         keys, rest = self.page_keys(items)
         return [(name, members(render(items[key]) for key in keys)), *rest]

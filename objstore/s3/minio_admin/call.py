@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from objstore.authz.access_keys import AccessKey
 from objstore.authz.evaluation import session_policy_of
@@ -21,8 +21,6 @@ from objstore.s3.iam.caller import IamCaller
 from objstore.s3.minio_admin.messages import AdminFields, decrypted, denied, encrypted_response, invalid
 from objstore.s3.protocol.query import Query
 from objstore.s3.settings import S3Settings
-
-T = TypeVar("T")
 
 
 class AdminRoute(NamedTuple):
@@ -130,7 +128,7 @@ class AdminCall:
         is_own = found is not None and found.account == caller.account
         return found if found is not None and is_own else IamDirectory(caller.account, caller.owner)
 
-    def change(self, apply: Callable[[IamDirectory], T]) -> T:
+    def change[T](self, apply: Callable[[IamDirectory], T]) -> T:
         """Changes the directory atomically. The function may be called several times."""
 
         def checked(directory: IamDirectory) -> T:

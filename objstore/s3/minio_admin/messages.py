@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.core.errors import DomainError, LockTimeout
 from objstore.http.status import HTTPStatus
@@ -13,7 +13,6 @@ from objstore.runtime import green
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.minio_bodies import BodyAlgorithm, UndecryptableBody, decrypt_body, encrypt_body
 
-T = TypeVar("T")
 _TURN_S = 20.0
 _derivations = green.ThreadPool(1)
 """A key derivation needs 64 MiB and a core, so a worker runs one at a time."""
@@ -85,7 +84,7 @@ class AdminFields:
         self._content: Mapping[str, Any] = content
         self._read: set[str] = set()
 
-    def get(self, name: str, kind: type[T], default: T) -> T:
+    def get[T](self, name: str, kind: type[T], default: T) -> T:
         self._read.add(name)
         value = self._content.get(name)
         if value is None:

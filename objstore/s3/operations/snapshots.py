@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from objstore.core.errors import BadRequest
 from objstore.core.snapshots import SCHEDULE_FIELDS, SnapshotSchedule, alias_of, catalog_of, check_snapshot_name
@@ -22,8 +21,6 @@ from objstore.s3.access.settings import authorized_info
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.times import document_time
-
-_T = TypeVar("_T")
 
 
 def list_snapshots(call: S3Call) -> Response:
@@ -77,20 +74,20 @@ def delete_schedule(call: S3Call) -> Response:
     return Response(HTTPStatus.NO_CONTENT)
 
 
-def in_object_layer(
+def in_object_layer[T](
     call: S3Call,
     account: str,
     bucket: str,
-    function: Callable[[ObjectStore, ObjectRequest], _T],
+    function: Callable[[ObjectStore, ObjectRequest], T],
     method: str = "HEAD",
     *,
     is_authorized: bool = True,
-) -> _T:
+) -> T:
     """Returns the result of a function that the object layer runs with the system's permissions. Raises S3Error.
 
     is_authorized: If False, the function's request has the client's permissions, and the function must check them.
     """
-    results: list[_T] = []
+    results: list[T] = []
 
     def operation(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         results.append(function(store, request))

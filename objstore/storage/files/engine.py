@@ -6,7 +6,6 @@ import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from functools import cached_property, partial
-from typing import TypeVar
 
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import Corrupt, DeviceUnavailable, NameCollision, PowerMismatch, Promised, StagedBodyMissing
@@ -70,8 +69,6 @@ from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 from objstore.wire.fragments import CommitResult, Fragment
 from objstore.wire.staging import StagedBody
-
-T = TypeVar("T")
 
 
 class DiskEngine:
@@ -469,7 +466,9 @@ class DiskEngine:
     def _places_of(self, address: ObjectAddress) -> ObjectPlaces:
         return self.places(address.device, address.policy_index)
 
-    def _change(self, address: ObjectAddress, change: Callable[[ObjectAddress], T], *, is_repeatable: bool = True) -> T:
+    def _change[T](
+        self, address: ObjectAddress, change: Callable[[ObjectAddress], T], *, is_repeatable: bool = True
+    ) -> T:
         self._layout(address.device, address.policy_index)
         with disk_errors(address.device):
             return self._places_of(address).change(address, change, is_repeatable=is_repeatable)

@@ -19,7 +19,6 @@ import time
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import islice
-from typing import TypeVar
 
 from objstore.core.errors import LockTimeout, PowerMismatch
 from objstore.core.part_power import PowerState, overlapping, partition_at
@@ -35,8 +34,6 @@ from objstore.storage.files.relinking import directory_of, file_names
 
 STEP_OBJECTS = 64
 """The number of objects that share their syncs, and one hold of the partitions' locks."""
-
-T = TypeVar("T")
 
 
 class ObjectMoved(Exception):
@@ -97,7 +94,9 @@ class ObjectPlaces:
         if not self.is_current(address):
             raise ObjectMoved
 
-    def change(self, address: ObjectAddress, change: Callable[[ObjectAddress], T], *, is_repeatable: bool = True) -> T:
+    def change[T](
+        self, address: ObjectAddress, change: Callable[[ObjectAddress], T], *, is_repeatable: bool = True
+    ) -> T:
         """Calls change() with the placed address, and again if the object may have moved before the change ended.
 
         is_repeatable: If not, change() must do all its work under the lock, after check().
@@ -113,7 +112,9 @@ class ObjectPlaces:
                 if not is_repeatable or self.is_current(address):
                     return result
 
-    def read(self, address: ObjectAddress, read: Callable[[ObjectAddress], T], close: Callable[[T], object] = id) -> T:
+    def read[T](
+        self, address: ObjectAddress, read: Callable[[ObjectAddress], T], close: Callable[[T], object] = id
+    ) -> T:
         """Calls read() with the placed address. close() receives any result that a move may have falsified."""
         found = self._last
         while True:

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
@@ -48,8 +48,6 @@ from objstore.storage.resolve import (
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 from objstore.wire.entries import KeyHead
 from objstore.wire.fragments import CommitResult, Fragment
-
-T = TypeVar("T")
 
 _NEVER_WRITTEN = Absent()
 _NO_METADATA = encode_metadata("", {})
@@ -459,7 +457,7 @@ class GroupCommit:
         self._drive = drive
         self._waiting: deque[_Waiting] = deque()
 
-    def write(self, add: Callable[[RecordWrites], T]) -> T:
+    def write[T](self, add: Callable[[RecordWrites], T]) -> T:
         """Calls add() in a transaction, and returns its result, which must not be None, when that is durable."""
         own = _Waiting(add)
         self._waiting.append(own)

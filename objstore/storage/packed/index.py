@@ -30,7 +30,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from itertools import chain
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from zlib import crc32
 
 from objstore.runtime.disk import presence
@@ -40,8 +40,6 @@ from objstore.runtime.disk.sql import Connection
 from objstore.storage.packed.rows import fingerprint
 from objstore.storage.packed.sums import EMPTY, SumChanges, Sums
 from objstore.storage.packed.tail import LogTail
-
-T = TypeVar("T")
 
 PREFIX = "index-"
 _SCHEMA = """
@@ -214,7 +212,7 @@ class Index:
         with self._transaction("DEFERRED"):
             yield self.progress()
 
-    def in_snapshot(self, read: Callable[[Progress], T]) -> T:
+    def in_snapshot[T](self, read: Callable[[Progress], T]) -> T:
         """Calls a function whose reads all see the same checkpoint. It may be called twice."""
         with self.snapshot() as progress:
             return read(progress)
@@ -453,13 +451,13 @@ class PassiveIndex(Index):
         with self._attempt(), super().snapshot() as progress:
             yield progress
 
-    def in_snapshot(self, read: Callable[[Progress], T]) -> T:
+    def in_snapshot[T](self, read: Callable[[Progress], T]) -> T:
         return self._connected(partial(super().in_snapshot, read))
 
     def _all(self, statement: str, parameters: Sequence[object] = ()) -> list[Any]:
         return self._connected(partial(super()._all, statement, parameters))
 
-    def _connected(self, read: Callable[[], T]) -> T:
+    def _connected[T](self, read: Callable[[], T]) -> T:
         if self._is_connected:
             return read()
         with suppress(_IndexChanged), self._attempt():

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import merge
 from itertools import groupby
 from operator import itemgetter
-from typing import TypeVar
 
 from objstore.core.hashing import WHOLE_KEY_TICKS, entry_digest, entry_ticks
 from objstore.runtime.disk.damage_markers import DamageMarkers
@@ -23,8 +22,6 @@ from objstore.storage.packed.objects import ObjectParts
 from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, names_of
 from objstore.storage.packed.view import LogView
 from objstore.storage.resolve import LiveSet, resolve
-
-T = TypeVar("T")
 
 _FIRST_ROWS, _MORE_ROWS = 3, 1024
 _LONG_RUN = 16
@@ -183,7 +180,7 @@ class DriveKey:
         return (key in self.marked and true_state(live, self.marked[key])) or live
 
 
-def consistently(look: Callable[[], DriveKey], use: Callable[[DriveKey], T]) -> tuple[LatestEntry, T]:
+def consistently[T](look: Callable[[], DriveKey], use: Callable[[DriveKey], T]) -> tuple[LatestEntry, T]:
     """Returns the latest entry of a key and the result of use(), as of one moment, without a lock.
 
     A lookup that has missed a new entry could still see the later removal of the previous one. It therefore counts

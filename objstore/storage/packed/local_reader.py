@@ -7,7 +7,6 @@ import os
 import weakref
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from objstore.core.entries import null_position
 from objstore.core.hashing import WHOLE_KEY_TICKS, entry_digest, entry_ticks
@@ -33,8 +32,6 @@ from objstore.storage.packed.volumes import Descriptor, UnknownVersion
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import LiveSet, resolve
 from objstore.wire.entries import KeyHead
-
-T = TypeVar("T")
 
 _FIRST_ROWS = 2
 
@@ -152,7 +149,9 @@ class PackedReader:
         parts = ObjectParts(self._fs, key, row, view.read, f"{suffix}/{address.hash_hex}", (), None, view)
         return latest, self._open(address, parts)
 
-    def _in_place(self, address: ObjectAddress, read: Callable[[ObjectAddress], T], close: Callable[[T], object]) -> T:
+    def _in_place[T](
+        self, address: ObjectAddress, read: Callable[[ObjectAddress], T], close: Callable[[T], object]
+    ) -> T:
         """Reads an object if its files can be nowhere but in the partition of its address (files/places.py)."""
         for _ in range(2):
             before = self._power

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
@@ -41,7 +41,6 @@ from objstore.wire.fragments import Fragment
 
 _ATTEMPTS = MAX_LISTINGS * 2
 
-T = TypeVar("T")
 Read = Callable[[bytes, bytes, int, int], Record]
 """Reads a record, given its key, name, position and size."""
 OpenAgain = Callable[[ObjectAddress, ObjectFile], StoredBody]
@@ -218,7 +217,7 @@ def _is_whole(row: bytes) -> bool:
     return committed_index(row) is not None
 
 
-def consistently(look: Callable[[], ObjectParts], use: Callable[[ObjectParts], T]) -> T:
+def consistently[T](look: Callable[[], ObjectParts], use: Callable[[ObjectParts], T]) -> T:
     """Reads from an object's parts, and starts over if they change meanwhile. Raises DamagedObject."""
     parts = look()
     for _ in range(_ATTEMPTS):

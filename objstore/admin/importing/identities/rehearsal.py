@@ -9,7 +9,7 @@ import json
 import secrets
 import time
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from urllib.parse import urlencode
 
 from objstore.admin.importing.identities.entries import ROOT, StoreIdentities
@@ -40,8 +40,6 @@ from objstore.s3.minio_admin.messages import AdminFields
 from objstore.s3.minio_admin.routes import ROUTES
 from objstore.s3.protocol.query import Query
 from objstore.s3.settings import S3Settings
-
-_T = TypeVar("_T")
 
 
 class RehearsedAdmin(MinioAdmin):
@@ -96,7 +94,7 @@ class RehearsedAdmin(MinioAdmin):
     def directory(self, owner: str, *, fresh: bool = False) -> IamDirectory | None:
         return self._directory
 
-    def change(self, account: str, owner: str, apply: Callable[[IamDirectory], _T]) -> _T:
+    def change[T](self, account: str, owner: str, apply: Callable[[IamDirectory], T]) -> T:
         assert self._directory is not None
         directory = IamDirectory.parse(self._directory.dump())
         result = apply(directory)

@@ -12,7 +12,6 @@ import hmac
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from objstore.cache.memory import MemoryCache
 from objstore.core.names import has_control_characters
@@ -40,7 +39,6 @@ from objstore.runtime import green
 from objstore.runtime.concurrency.single_flight import FlightAborted, SingleFlight
 from objstore.runtime.green import TimedOut
 
-T = TypeVar("T")
 _NAME_CHARACTERS = 255
 _GROUPS_AT_MOST = 1000
 _CACHE_ENTRIES = 4096
@@ -213,7 +211,7 @@ class LdapUsers:
     def _permit(self) -> _Permit:
         return _Permit(self._slots, self._server)
 
-    def _with_idle(self, call: Callable[[LdapConnection], T]) -> T:
+    def _with_idle[T](self, call: Callable[[LdapConnection], T]) -> T:
         connection = self._connection()
         try:
             result = call(connection)

@@ -7,13 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 
-T = TypeVar("T")
 PAUSE_S = 30.0
 """The time after which a server that timed out is tried again."""
 
@@ -30,7 +28,7 @@ class TimedOutServers:
         else:
             self._until.pop(node.replication_address, None)
 
-    def call(self, node: ReplicaLocation, request: Callable[[], T | NodeFailure]) -> T | NodeFailure:
+    def call[T](self, node: ReplicaLocation, request: Callable[[], T | NodeFailure]) -> T | NodeFailure:
         """Makes a request unless the server is being skipped, and records its result."""
         if (absent := self.of(node)) is not None:
             return absent

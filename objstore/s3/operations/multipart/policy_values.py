@@ -11,7 +11,6 @@ The record also names the uploader. As on AWS, the uploader needs no further per
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 from urllib.parse import parse_qs, urlencode
 
 from objstore.authz.check import caller_has_policies
@@ -28,7 +27,6 @@ from objstore.s3.call import S3Call
 from objstore.s3.operations.multipart.upload import opened, requested_upload
 from objstore.s3.protocol.errors import S3Error
 
-T = TypeVar("T")
 STORED = "x-object-sysmeta-objstore-upload-conditions"
 """A header of the upload's record and of its completion_record(): condition values and the uploader, as a query."""
 RESUME_TAG = "objstore.s3.resume_tag"
@@ -69,7 +67,7 @@ def continued_id(call: S3Call) -> str:
     return upload
 
 
-def as_uploader_if_denied(call: S3Call, method: str, step: Callable[[StoredUpload], T]) -> T:
+def as_uploader_if_denied[T](call: S3Call, method: str, step: Callable[[StoredUpload], T]) -> T:
     """Runs ListParts or AbortMultipartUpload on the request's upload. Raises S3Error.
 
     If the request is refused and the caller has created the upload, it is authorized like a part of the upload. A Deny
