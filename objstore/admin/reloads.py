@@ -73,12 +73,11 @@ class ClusterMachines:
             for name, state in found.states.items():
                 if before and name in before and state.pids & before[name].pids:
                     waiting.setdefault(name, "the reload has failed; see why with: objstore logs --process supervisor")
-            if not waiting:
-                return found
             is_reloading = before or not (found.problems or any(state.is_stopped for state in found.states.values()))
-            if not is_reloading:
+            if not (waiting and is_reloading):
                 break
         refuse(waiting)
+        return found
 
     def send(self, request_for: Callable[[str], MachineRequest | None]) -> ClusterEngines:
         """Sends each current member the request for its name, unless that is None. The requests run at once."""

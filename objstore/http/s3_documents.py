@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import Protocol, TypeAlias
+from typing import Protocol
 from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
 
@@ -31,7 +31,7 @@ TEXT_CHARACTERS_MAX = 4096
 _SLICE_BYTES = 16 << 10
 _MARKUP_BYTES_MAX = 64 << 10
 """The limit for a tag or comment. Expat rescans an unfinished token with every slice, and reads a tag in one step."""
-Content: TypeAlias = "str | int | bool | Sequence[tuple[str, Content]]"
+type Content = str | int | bool | Sequence[tuple[str, Content]]
 
 _NEEDS_ESCAPE = re.compile('[&<>"\r\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff\ud800-\udfff]')
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff\ud800-\udfff]")

@@ -18,7 +18,7 @@ class Readable(Protocol):
 
 FORMATS: Mapping[str, Callable[[Any], Readable]] = {
     "tar": lambda packed: packed,
-    "tar.gz": lambda packed: _Yielding(gzip.open(_Yielding(packed))),
+    "tar.gz": lambda packed: _Yielding(gzip.open(_Yielding(packed))),  # type: ignore[call-overload]  # It never seeks.
     "tar.bz2": lambda packed: _Yielding(_Bunzip(_Yielding(packed))),
 }
 """For each format, the function that takes a Readable and returns its plain tar file.

@@ -13,7 +13,6 @@ from __future__ import annotations
 import fcntl
 import mmap
 import time
-from typing import TypeAlias
 
 from objstore.runtime.host import kernel
 
@@ -21,7 +20,7 @@ ROWS_MAX = 256
 """The maximum number of concurrent processes of one server, including draining ones. Only taken rows use memory."""
 _NUMBER_BYTES = 8
 
-Row: TypeAlias = "memoryview[float]"
+type Row = memoryview[float]
 
 
 class SharedRows:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from objstore.core.body_checksum import SIZES
 from objstore.s3.protocol.errors import S3Error, not_implemented
@@ -23,7 +22,7 @@ class Unsupported:
     disabled_values: tuple[str, ...] = ()
 
 
-Schema: TypeAlias = "Mapping[str, Schema | Unsupported]"
+type Schema = Mapping[str, Schema | Unsupported]
 TEXT: Schema = {}
 """The schema of an element that has text instead of children."""
 
