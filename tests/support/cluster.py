@@ -442,9 +442,9 @@ class Cluster:
             os.kill(pid, signal.SIGSTOP)
         return pids
 
-    def freeze_daemons(self) -> list[int]:
+    def freeze_daemons(self, role: str = "daemons") -> list[int]:
         """Freezes every node's daemons at a moment when they hold no lock for which a server would then wait."""
-        pids = self.pids(None, "daemons")
+        pids = self.pids(None, role)
         for pid in pids:
             until(functools.partial(_freeze_unless_locking, pid), f"process {pid} holds no lock")
         return pids
@@ -582,7 +582,7 @@ def like_a_newcomers(directory: Path, *options: str, program: Sequence[str | Pat
 
 
 def _freeze_unless_locking(pid: int) -> bool:
-    """Stops a process and returns True, or lets it continue if it holds flock() on a file."""
+    """Stops a process and returns True, or lets it continue if it holds an exclusive flock() on a file."""
     os.kill(pid, signal.SIGSTOP)
     threads = Path(f"/proc/{pid}/task")
 
@@ -592,7 +592,7 @@ def _freeze_unless_locking(pid: int) -> bool:
         return False
 
     until(has_stopped, f"process {pid} has stopped")
-    if any("FLOCK" in descriptor.read_text() for descriptor in Path(f"/proc/{pid}/fdinfo").iterdir()):
+    if any(re.search("FLOCK.*WRITE", each.read_text()) for each in Path(f"/proc/{pid}/fdinfo").iterdir()):
         os.kill(pid, signal.SIGCONT)
         return False
     return True
