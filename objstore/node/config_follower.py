@@ -27,6 +27,7 @@ from objstore.config.errors import ConfigError
 from objstore.config.site import SITE_ENTRY
 from objstore.core.errors import DomainError, LockTimeout
 from objstore.node.config_lease import LEASE_S, ConfigLease, lease_clock_s
+from objstore.node.rollback_watch import guard_process
 from objstore.node.watchdog import spawn_watchdog
 from objstore.proxy.register import RegisterUnavailable, WrongRegisterKey
 from objstore.runtime import green
@@ -136,6 +137,7 @@ class ConfigFollower:
 
 def _serve(directory: ClusterDirectory, lease: ConfigLease, ready_s: float, worker: Worker) -> None:
     logs.log_to_file(directory.log_file(ROLE, PROXY_NODE))
+    guard_process(directory.etc, lease)
     stop, watchdog = green.Future(), spawn_watchdog()
     loop = green.spawn(_run, directory, lease, worker, stop)
     green.call_after(ready_s, worker.ready)

@@ -45,6 +45,9 @@ class ConfigLease:
         """confirmed_s: The time before the request that confirmed the configuration."""
         self._end[0] = max(self._end[0], confirmed_s + LEASE_S)
 
+    def revoke(self) -> None:
+        self._end[0] = 0.0
+
     def guarding(self, app: WSGIApp, role: str, stop: green.Future) -> WSGIApp:
         """Wraps the proxy or the console, which keeps showing its pages.
 

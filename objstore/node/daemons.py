@@ -32,6 +32,7 @@ from objstore.http.client.peer_identity import calling_as, current_identity
 from objstore.middleware.monitoring.statsd import sender_of
 from objstore.node import time_keeper
 from objstore.node.assembly import internal_pipeline, user_pipeline
+from objstore.node.rollback_watch import guard_process
 from objstore.node.serve import open_log, priority_of
 from objstore.node.watchdog import spawn_watchdog
 from objstore.peers.waker import DriveWaker
@@ -177,6 +178,7 @@ def serve(
     green.patch_sockets()
     recon_cache, _, swift_dir = _watched_places(wanted[0])
     time_keeper.start(swift_dir, recon_cache)
+    guard_process(swift_dir)
     runners = [runner(plan, share) for plan in wanted]
     activity_in = cache(_activity)
     activities = [activity_in(*_watched_places(plan)) for plan in wanted]

@@ -4,22 +4,27 @@ from __future__ import annotations
 
 import logging
 import math
+import os
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
+from pathlib import Path
 
 from objstore.cluster.agent.client import is_multi_node
-from objstore.cluster.agent.rollback import NodeCounter, states_of_drives
+from objstore.cluster.agent.rollback import WITNESSES, NodeCounter, last_rollback, states_of_drives
 from objstore.cluster.agent.rpc import AgentRpc
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.config.errors import ConfigError
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
-from objstore.runtime import green
-from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.node.config_lease import ConfigLease
+from objstore.runtime import green, pauses
+from objstore.runtime.concurrency.timed_calls import call_in_executor, call_with_timeout
 from objstore.runtime.disk import wake_stamps
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import expendable
@@ -56,6 +61,36 @@ def note_stop(directory: ClusterDirectory) -> None:
         call_with_timeout(calls, _STOP_S)
 
 
+def guard_process(swift_dir: Path, lease: ConfigLease | None = None) -> None:
+    """Makes this process ask the witnesses after a pause, before it uses a new connection (runtime/pauses.py)."""
+    directory = ClusterDirectory(swift_dir.resolve().parent)
+    if is_multi_node(directory):
+        known = None
+        with suppress(OSError):
+            known = last_rollback(directory, Fs())
+        at_once = partial(call_in_executor, ThreadPoolExecutor(WITNESSES))
+        pauses.guard_with(partial(_check_after_pause, directory, at_once, known, lease))
+
+
+def _check_after_pause(
+    directory: ClusterDirectory, at_once: ParallelCaller, known: bytes | None, lease: ConfigLease | None
+) -> bool:
+    """Ends a process that was rolled back, whose caches and unfinished requests have the snapshot's data.
+
+    known: The last rollback before the process started.
+    """
+    try:
+        is_checked = _counter(directory, own_membership(directory.etc, Fs())[0], at_once).verify()
+        if last_rollback(directory, Fs()) in (known, None):
+            return is_checked
+    except _ERRORS as error:
+        raise ConnectionAbortedError(f"cannot check whether this machine was rolled back: {error}") from None
+    if lease is not None:
+        lease.revoke()
+    _log.error("this process was rolled back with its machine, and starts again")
+    os._exit(os.EX_TEMPFAIL)
+
+
 def _was_rolled_back(directory: ClusterDirectory) -> bool:
     with suppress(*_ERRORS):  # The agent reports these.
         counter = _counter(directory, own_membership(directory.etc, Fs())[0])
@@ -63,9 +98,11 @@ def _was_rolled_back(directory: ClusterDirectory) -> bool:
     return False
 
 
-def _counter(directory: ClusterDirectory, membership: Membership) -> NodeCounter:
+def _counter(
+    directory: ClusterDirectory, membership: Membership, at_once: ParallelCaller = call_with_timeout
+) -> NodeCounter:
     calls = AgentRpc(ClusterKeyStore(directory.etc, Fs()).signing, membership.node_id)
-    return NodeCounter(directory, membership, calls, Fs())
+    return NodeCounter(directory, membership, calls, Fs(), at_once)
 
 
 class RollbackWatch:
@@ -87,7 +124,7 @@ class RollbackWatch:
         sent_s = -math.inf
         while True:
             is_busy = self._pool.run(self._is_busy)
-            if is_busy or green.monotonic() - sent_s >= _IDLE_EVERY_S:
+            if is_busy or self._counter.has_silent_witness or green.monotonic() - sent_s >= _IDLE_EVERY_S:
                 self._pool.run(self._exchange, is_busy)
                 sent_s = green.monotonic()
             green.sleep(_BUSY_EVERY_S)

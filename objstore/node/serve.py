@@ -43,6 +43,7 @@ from objstore.node.admission import admission_of
 from objstore.node.assembly import build
 from objstore.node.config_lease import ConfigLease
 from objstore.node.identity import server_identity
+from objstore.node.rollback_watch import guard_process
 from objstore.node.site import SiteGuard
 from objstore.node.usage import count_usage, with_limits
 from objstore.node.waking import waking_for_clients
@@ -149,6 +150,7 @@ def serve(
     green.patch_sockets()
     if server.role != "console":
         time_keeper.start(server.swift_dir, server.recon_cache)
+        guard_process(server.swift_dir, lease)
     DRIVES.configure(server.settings.drive_timeout, server.recon_cache)
     counts, stop = request_counts.begin(server.role, server.node), green.Future()
     feed = request_feed.begin() if server.role == "proxy-server" else None

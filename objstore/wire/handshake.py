@@ -1,4 +1,4 @@
-"""The handshake in which both sides of a connection to a storage server prove the cluster key. Pure.
+"""The handshake in which both sides of a connection to a storage server prove the cluster key. It does no I/O.
 
     caller   OPTIONS / HTTP/1.1
              X-Backend-Objstore-Hello: 1 ADDRESS plain|tls NONCE TAG[,TAG]
@@ -11,6 +11,8 @@ sends one for each key that it accepts. Tags select the key, and they keep the s
 against which to test guesses. A tag can be replayed, so only the proofs admit anyone: they cover the hello and the
 server's choice of transport and nonce. ADDRESS is the one that the caller dialled.
 
+A nonce begins with its sender's wall clock, by which a machine notices that it was paused (runtime/pauses.py).
+
 Swift and earlier releases respond to the hello as to any `OPTIONS /`. See doc/formats/servers.md.
 """
 
@@ -18,6 +20,7 @@ from __future__ import annotations
 
 import hmac
 import re
+import secrets
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
@@ -25,6 +28,7 @@ HELLO = "X-Backend-Objstore-Hello"
 CHALLENGE = "x-backend-objstore-challenge"
 NONCE_BYTES = 16
 PROOF_BYTES = 32
+_TIME_BYTES = 4
 
 _TRANSPORTS = {False: "plain", True: "tls"}
 _HELLO = re.compile(r"1 ([!-~]{1,300}) (plain|tls) ([0-9a-f]{32}) ([0-9a-f]{64}(?:,[0-9a-f]{64})?)")
@@ -67,6 +71,14 @@ class HandshakeAgreement:
 
     def _choice(self) -> str:
         return f"{_TRANSPORTS[self.uses_tls]} {self.nonce.hex()}"
+
+
+def new_nonce(now_s: float) -> bytes:
+    return (int(now_s) % 256**_TIME_BYTES).to_bytes(_TIME_BYTES) + secrets.token_bytes(NONCE_BYTES - _TIME_BYTES)
+
+
+def time_in(nonce: bytes) -> int:
+    return int.from_bytes(nonce[:_TIME_BYTES])
 
 
 def accept_hello(value: str, keys: Iterable[bytes], nonce: bytes, *, requires_tls: bool) -> HandshakeAgreement | None:

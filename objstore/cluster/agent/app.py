@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import cast
 
-from objstore.cluster.agent import authority, key_catch_up
+from objstore.cluster.agent import authority, key_catch_up, rollback
 from objstore.cluster.agent.admission import TooManyGuesses
 from objstore.cluster.agent.rpc import CONFIG_MAX
 from objstore.cluster.agent.service import Agent
@@ -43,6 +43,8 @@ _SMALL = 4096
 _MEMBERS = 1 << 20
 _CHANGE = 16 << 20
 _OCTETS = "application/octet-stream"
+_COUNTER = ("POST", rollback.TARGET)
+"""Its date is not checked, because a machine that resumes from a snapshot has the snapshot's time."""
 _log = logging.getLogger("objstore.agent")
 
 ThreadRunner = Callable[[Callable[[], bytes]], bytes]
@@ -83,7 +85,7 @@ ROUTES = {
     ("POST", "/v1/round"): _Route(Agent.receive_round, _MEMBERS),
     ("POST", "/v1/handover"): _Route(Agent.hand_over, _SMALL),
     ("POST", "/v1/holder"): _Route(Agent.take_over, _SMALL),
-    ("POST", "/v1/counter"): _Route(lambda agent, body: agent.witness(body), _SMALL),
+    _COUNTER: _Route(lambda agent, body: agent.witness(body), _SMALL),
     ("GET", "/v1/facts"): _Route(Agent.facts, 0),
     ("GET", "/v1/state"): _Route(Agent.state, 0),
     ("GET", "/v1/version"): _Route(Agent.version, 0),
@@ -147,7 +149,7 @@ class AgentApp:
         if route_key == _FETCH_KEY:
             result = self._in_thread(partial(self._agent.key_catch_up.respond, read_body(request, _SMALL)))
             return response_of(HTTPStatus.OK, {"Content-Type": JSON}, result)
-        _, digest = self._agent.verifier.sender(*route_key, request.headers)
+        _, digest = self._agent.verifier.sender(*route_key, request.headers, may_repeat=route_key == _COUNTER)
         route = ROUTES.get(route_key)
         if route is None:
             return _error_response(

@@ -6,8 +6,9 @@ gone back in time, and the node's drives then count as replaced (consistency/syn
 
     DIR/cache/counters/own      <CRC-32> {"series": text, "counts": {witness's ID: [previous value, value]}}
     DIR/cache/counters/<ID>     "<series> <value>", the last that the node with this ID has sent
+    DIR/cache/counters/rollback a random text, which changes whenever a rollback is recognized
 
-    > POST /v1/counter          {"node": ID, "series": text, "previous": number, "value": number}
+    > POST /v1/counter          {"node": ID, "series": text, "previous": number, "value": number, "is_query": truth}
     < {"is_behind": truth}
 
 A counter rises by a random step, and only after its witness has confirmed the last one. A node that runs on after its
@@ -27,16 +28,16 @@ from pathlib import Path
 
 from objstore.cluster.agent.rpc import AgentRpc, peer_of
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.local.identity import drive_paths, sync_states
 from objstore.cluster.local.servers import recon_directories, scan_servers
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.state.membership import Membership
-from objstore.cluster.strict_json import BadFields, Fields
+from objstore.cluster.strict_json import Fields
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
-from objstore.runtime.disk.devices import is_safe_name
 from objstore.runtime.disk.fs import Fs
 
 TARGET = "/v1/counter"
@@ -44,24 +45,25 @@ WITNESSES = 3
 RESPONSE_S = 2.0
 _STEP_MAX = 1 << 16
 _LOCK_S = 5 * RESPONSE_S
-_OWN = "own"
+_OWN, _ROLLBACK = "own", "rollback"
 _log = logging.getLogger("objstore.agent")
 
 _Counts = Mapping[str, list[int]]
 
 
 def witness(directory: ClusterDirectory, fs: Fs, body: bytes) -> bytes:
-    """Responds to another node's counter, and remembers it unless that node is behind. Raises BadFields or OSError."""
+    """Responds to another node's counter, and remembers it unless that node is behind or only asks.
+
+    Raises BadFields or OSError.
+    """
     fields = Fields.parse(body, "counter")
-    node, series = fields.text("node", 64), fields.hexadecimal("series", 8)
+    node, series = fields.hexadecimal("node", 8), fields.hexadecimal("series", 8)
     previous, value = fields.number("previous"), fields.number("value")
-    if not is_safe_name(node) or node == _OWN:
-        raise BadFields("counter: node: expected the ID of a node")
     folder, known = _folder(directory), -1
     with suppress(ValueError):
         known_series, text = (fs.content(f"{folder}/{node}") or b"").decode().split()
         known = int(text) if known_series == series else -1
-    if known <= previous and known != value:
+    if known <= previous and known != value and not fields.truth("is_query"):
         fs.make_directories(str(folder))
         fs.replace_unsynced(f"{folder}/{node}", f"{series} {value}".encode())
     return json.dumps({"is_behind": known > previous and known != value}).encode()
@@ -70,12 +72,21 @@ def witness(directory: ClusterDirectory, fs: Fs, body: bytes) -> bytes:
 class NodeCounter:
     """The counters of this node. Several processes may use them."""
 
-    def __init__(self, directory: ClusterDirectory, membership: Membership, calls: AgentRpc, fs: Fs) -> None:
+    def __init__(
+        self,
+        directory: ClusterDirectory,
+        membership: Membership,
+        calls: AgentRpc,
+        fs: Fs,
+        at_once: ParallelCaller = call_with_timeout,
+    ) -> None:
+        self._at_once = at_once
         self._directory = directory
         self._membership = membership
         self._calls = calls
         self._fs = fs
         self._confirmed: _Counts = {}
+        self.has_silent_witness = False
 
     def exchange(self, *, advances: bool) -> bool:
         """Sends the counters, and returns whether the node was rolled back. Its drives are stale by then. Blocks.
@@ -94,17 +105,44 @@ class NodeCounter:
             # A former witness keeps its counter, because it may become one again.
             if not series or stored != {**stored, **counts}:
                 series = self._write(series, {**stored, **counts})
-            calls = {node.id: partial(self._is_behind, node, series, counts[node.id]) for node in witnesses}
-            results = call_with_timeout(calls, RESPONSE_S)
-            self._confirmed = {node_id: counts[node_id] for node_id in results if results[node_id] is False}
+            results = self._send(witnesses, series, counts, is_query=False)
+            self.has_silent_witness = len(results) < len(witnesses)
+            is_behind = any(results.values())
+            self._confirmed = {} if is_behind else {node_id: counts[node_id] for node_id in results}
+            if is_behind:
+                self._disown_drives()
+            return is_behind
+
+    def verify(self) -> bool:
+        """Works like exchange(), but returns whether a witness has responded, if there is any.
+
+        It takes the lock only after a rollback, so that processes need not wait for a silent witness in turn.
+        """
+        witnesses = self._witnesses()
+        while (found := self._read())[0] and witnesses:
+            results = self._send(witnesses, *found, is_query=True)
             if not any(results.values()):
-                return False
-            _log.error("this machine was rolled back to an earlier state, so its drives count as replaced")
-            for states, drive in states_of_drives(self._directory):
-                states.disown(self._fs, drive)
-            self._confirmed = {}
-            self._write("", {})
-            return True
+                return bool(results)
+            with self._fs.lock_directory(str(_folder(self._directory)), _LOCK_S):
+                if self._read() == found:  # Otherwise another process has overtaken the query.
+                    self._disown_drives()
+                    break
+        return True
+
+    def _disown_drives(self) -> None:
+        """The new series comes last, because the witnesses then no longer report the rollback."""
+        _log.error("this machine was rolled back to an earlier state, so its drives count as replaced")
+        for states, drive in states_of_drives(self._directory):
+            states.disown(self._fs, drive)
+        self._fs.replace_file(f"{_folder(self._directory)}/{_ROLLBACK}", secrets.token_hex(8).encode())
+        self._write("", {})
+
+    def _send(self, witnesses: list[ClusterMember], series: str, counts: _Counts, *, is_query: bool) -> dict[str, bool]:
+        """Returns whether this node is behind, by the ID of each witness that responds."""
+        calls = {
+            node.id: partial(self._is_behind, node, series, counts.get(node.id, [0, 0]), is_query) for node in witnesses
+        }
+        return {node_id: each for node_id, each in self._at_once(calls, RESPONSE_S).items() if each is not None}
 
     def _witnesses(self) -> list[ClusterMember]:
         """Returns the nodes whose IDs follow this node's."""
@@ -112,13 +150,12 @@ class NodeCounter:
         others = (node for node in self._membership.members.nodes if node.id != own)
         return sorted(others, key=lambda node: (node.id < own, node.id))[:WITNESSES]
 
-    def _is_behind(self, node: ClusterMember, series: str, count: list[int]) -> bool | None:
+    def _is_behind(self, node: ClusterMember, series: str, count: list[int], is_query: bool) -> bool | None:
         """Returns None without a valid response."""
         message = {"node": self._membership.node_id, "series": series, "previous": count[0], "value": count[1]}
+        request = json.dumps(message | {"is_query": is_query}).encode()
         try:
-            body = self._calls.body_of(
-                peer_of(node), "POST", TARGET, json.dumps(message).encode(), timeout_s=RESPONSE_S
-            )
+            body = self._calls.body_of(peer_of(node), "POST", TARGET, request, timeout_s=RESPONSE_S)
             return Fields.parse(body, "response").truth("is_behind")
         except DomainError, OSError:
             return None
@@ -138,6 +175,11 @@ class NodeCounter:
         text = json.dumps({"series": series, "counts": counts}).encode()
         self._fs.replace_file(f"{_folder(self._directory)}/{_OWN}", b"%08x %b" % (zlib.crc32(text), text))
         return series
+
+
+def last_rollback(directory: ClusterDirectory, fs: Fs) -> bytes | None:
+    """Returns a value that differs for each rollback, or None if none is recorded. Raises OSError."""
+    return fs.content(f"{_folder(directory)}/{_ROLLBACK}")
 
 
 def states_of_drives(directory: ClusterDirectory) -> Iterator[tuple[SyncStateStore, str]]:

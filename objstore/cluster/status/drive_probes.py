@@ -7,7 +7,6 @@ depends neither on the ring coordinator nor on the agents, which may have failed
 from __future__ import annotations
 
 import errno
-import os
 import random
 import socket
 import time
@@ -25,7 +24,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime.net.listen import Address, format_address
 from objstore.wire import probe
-from objstore.wire.handshake import CHALLENGE, NONCE_BYTES, Hello, accept_challenge
+from objstore.wire.handshake import CHALLENGE, Hello, accept_challenge, new_nonce
 from objstore.wire.identity import REFUSED
 
 PROBES_MAX = 256
@@ -88,7 +87,7 @@ def _greet(plain: socket.socket, address: Address, traffic: TrafficSource, deadl
     This is the blocking form of http/client/handshake.py, which needs an event loop.
     """
     policy, peer = traffic.recent(), format_address(address)
-    hello = Hello(peer, policy.encrypts, os.urandom(NONCE_BYTES))
+    hello = Hello(peer, policy.encrypts, new_nonce(time.time()))
     line = "" if policy.mode is TrafficMode.OPEN else "{}: {}\r\n".format(*hello.header(policy.keys))
     plain.sendall(f"OPTIONS / HTTP/1.1\r\nHost: {peer}\r\nContent-Length: 0\r\n{line}\r\n".encode())
     headers = read_response(plain, peer, deadline_s, _BODY_MAX).headers

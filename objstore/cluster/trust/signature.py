@@ -84,11 +84,15 @@ class Verifier:
         self._started_ms = now_ms()
         self._nonces: OrderedDict[str, int] = OrderedDict()
 
-    def sender(self, method: str, target: str, headers: Mapping[str, str]) -> tuple[str, str]:
+    def sender(
+        self, method: str, target: str, headers: Mapping[str, str], *, may_repeat: bool = False
+    ) -> tuple[str, str]:
         """Verifies a request, and returns the sender's node id and the digest that the body must have.
 
         Header names must be in lower case. Call this before reading the body, so that an unauthenticated client cannot
         make the agent read anything. Raises NotSigned or UnknownKey.
+
+        may_repeat: A replay of this request is harmless, so its date and nonce are not checked.
         """
         found = {name: headers.get(name, "") for name in _FORMS}
         if not all(form.match(found[name]) for name, form in _FORMS.items()):
@@ -102,7 +106,8 @@ class Verifier:
         ]
         if scheme != _SCHEME or not any(matches):
             raise UnknownKey("the request is not signed by a member of this cluster")
-        self._admit(int(found[_DATE]), found[_NONCE])
+        if not may_repeat:
+            self._admit(int(found[_DATE]), found[_NONCE])
         return found[_NODE], found[_DIGEST]
 
     def _admit(self, date_ms: int, nonce: str) -> None:

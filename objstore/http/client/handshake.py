@@ -7,7 +7,7 @@ request therefore overlap, and a frozen server fails at the caller's own deadlin
 
 from __future__ import annotations
 
-import os
+import time
 from collections.abc import Mapping
 
 from objstore.core.traffic import TrafficMode, TrafficPolicy
@@ -18,10 +18,11 @@ from objstore.http.status import HTTPStatus
 from objstore.http.transport.stream import PeerStream, PlainStream
 from objstore.http.transport.tls import TlsStream
 from objstore.http.transport.traffic import TrafficSource
+from objstore.runtime import pauses
 from objstore.runtime.green import monotonic
 from objstore.runtime.net.listen import Address, format_address
 from objstore.wire.consistency.times import CONSISTENCY
-from objstore.wire.handshake import CHALLENGE, NONCE_BYTES, Hello, accept_challenge
+from objstore.wire.handshake import CHALLENGE, Hello, accept_challenge, new_nonce, time_in
 from objstore.wire.identity import REFUSED
 
 _HELD_BYTES_MAX = 1 << 17
@@ -65,7 +66,7 @@ class CallerHandshake:
         self._address = address
         self._plain = stream
         self._tls: TlsStream | None = None
-        self._hello = Hello(format_address(address), policy.encrypts, os.urandom(NONCE_BYTES))
+        self._hello = Hello(format_address(address), policy.encrypts, new_nonce(time.time()))
         self._scanner = HeadScanner(_RESPONSE)
         self._held = bytearray()
         self._timeout_s: float | None = None
@@ -127,6 +128,7 @@ class CallerHandshake:
         agreement = accept_challenge(head.headers[CHALLENGE], self._hello, self._policy.keys)
         if agreement is None:
             raise self._failure("the server's proof of the cluster key is wrong")
+        pauses.meet(self._address[0], time_in(agreement.nonce))
         if agreement.uses_tls:
             self._tls = TlsStream(
                 self._plain, self._owner.source.tls_context(agreement.key, is_server=False), "objstore"

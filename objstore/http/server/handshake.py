@@ -11,7 +11,7 @@ from __future__ import annotations
 import hmac
 import logging
 import math
-import os
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum, auto
@@ -22,8 +22,9 @@ from objstore.http.protocol.head import RequestHead, head_bytes
 from objstore.http.transport.stream import PlainStream, Stream
 from objstore.http.transport.tls import TlsStream
 from objstore.http.transport.traffic import TrafficSource
+from objstore.runtime import pauses
 from objstore.runtime.green import monotonic
-from objstore.wire.handshake import HELLO, NONCE_BYTES, PROOF_BYTES, HandshakeAgreement, accept_hello
+from objstore.wire.handshake import HELLO, PROOF_BYTES, HandshakeAgreement, accept_hello, new_nonce, time_in
 from objstore.wire.identity import REFUSED
 
 LOG_EVERY_S = 60.0
@@ -150,6 +151,7 @@ class ConnectionGate:
         if not hmac.compare_digest(self._proof, self._agreement.caller_proof()):
             self._rules.log_refusal(self._peer, "the caller's proof of the cluster key is wrong")
             raise ConnectionAbortedError("wrong proof")
+        pauses.meet(self._peer, time_in(self._agreement.hello.nonce))
         self.awaits_proof = False
         if not self._agreement.uses_tls:
             return self._plain
@@ -157,7 +159,7 @@ class ConnectionGate:
 
     def _challenge(self, hello: str, policy: TrafficPolicy) -> str:
         """Prepares the response to a hello. Returns the reason if the hello is refused, and "" otherwise."""
-        agreement = accept_hello(hello, policy.keys, os.urandom(NONCE_BYTES), requires_tls=policy.encrypts)
+        agreement = accept_hello(hello, policy.keys, new_nonce(time.time()), requires_tls=policy.encrypts)
         if agreement is None:
             return _OTHER_KEY
         dialled, local = agreement.hello.address, self._plain.local_address()

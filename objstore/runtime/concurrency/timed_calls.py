@@ -6,6 +6,7 @@ import queue
 import threading
 import time
 from collections.abc import Callable, Hashable, Mapping
+from concurrent.futures import Executor, wait
 from functools import partial
 from typing import TypeVar
 
@@ -38,6 +39,16 @@ def call_with_timeout(asked: Mapping[K, Callable[[], T]], deadline_s: float) -> 
             break
         received[key] = result
     return {key: received[key] for key in asked if key in received}
+
+
+def call_in_executor(executor: Executor, asked: Mapping[K, Callable[[], T]], deadline_s: float) -> dict[K, T]:
+    """Works like call_with_timeout(), but in lasting threads.
+
+    Calls on green sockets need that, because each thread creates a hub, whose descriptors outlive it.
+    """
+    futures = {key: executor.submit(call) for key, call in asked.items()}
+    done, _ = wait(futures.values(), deadline_s)
+    return {key: future.result() for key, future in futures.items() if future in done and not future.exception()}
 
 
 def call_on_drives(calls: Mapping[str, Callable[[], T]], deadline_s: float) -> dict[str, T]:

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import time
 from dataclasses import replace
 from functools import partial
 
@@ -19,7 +20,7 @@ from objstore.http.protocol.head import head_bytes
 from objstore.http.server.handshake import ConnectionAdmission
 from objstore.http.server.limits import ServerLimits
 from objstore.node.admission import is_public
-from objstore.runtime import green
+from objstore.runtime import green, pauses
 from objstore.wire.handshake import CHALLENGE, HELLO, NONCE_BYTES, Hello, accept_challenge, accept_hello
 from tests.support.http import PATIENCE_S, RawClient, running_server
 from tests.support.identities import KEY, OPEN, FixedTraffic
@@ -87,6 +88,23 @@ def test_one_handshake_serves_many_requests(mode, caller_mode):
     with storage_server(mode) as (address, app):
         assert call(address, FixedTraffic(caller_mode), count=5) == 200
     assert app.paths == ["/private"] * 5 and len(app.client_ports) == 1
+
+
+@pytest.mark.parametrize("failing", [0, 1], ids=["caller", "server"])
+def test_both_sides_compare_their_clocks_before_the_first_request(failing, monkeypatch):
+    times_s = []
+
+    def meet(host, time_s):
+        times_s.append(time_s)
+        if len(times_s) > failing:
+            raise ConnectionAbortedError("unchecked")
+
+    monkeypatch.setattr(pauses, "meet", meet)
+    before_s = int(time.time())
+    with storage_server() as (address, app), pytest.raises(PeerError):
+        call(address, FixedTraffic(AUTHENTICATED))
+    assert len(times_s) == failing + 1 and all(before_s <= each <= time.time() for each in times_s)
+    assert not app.paths
 
 
 @both_modes
