@@ -54,7 +54,7 @@ _TEXT_MAX = 4096
 _BACKFILL, _DAMAGED = "votes", "damaged"
 _RECOUNTED = ("copies", "fragments", "lost-objects")
 """The kinds of reason that are derived anew from the reports of all nodes."""
-_CLUSTER_WIDE = (*_RECOUNTED, "ring", "reclaim", "reclaim-node", "config", "unconfirmed", "site")
+_CLUSTER_WIDE = (*_RECOUNTED, "ring", "reclaim", "reclaim-node", "removed", "config", "unconfirmed", "site")
 """The kinds of reason that concern the whole cluster, and that every node therefore reports."""
 
 

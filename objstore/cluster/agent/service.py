@@ -219,12 +219,14 @@ class Agent:
         return has_advanced or self._distribution.problems() != before
 
     def _advance(self, facts: ClusterView) -> bool:
-        """Advances a rebalance or a key rotation. If another change holds the lock, this is left to the next round."""
+        """Advances a rebalance, a removal or a key rotation, unless another change holds the lock."""
         if not self._changing.acquire(blocking=False):
             return False
         try:
             members = self.membership.require_coordinator()
             has_other_key = self._advance_key(members)
+            if self._changes.finish_removals():
+                return True
             return self._steps.go_on(facts, members.server_addresses()) or has_other_key
         finally:
             self._changing.release()

@@ -112,6 +112,13 @@ def late_probes(results: Mapping[DrivePlace, ProbeResult], names: Mapping[Addres
     yield from found.values()
 
 
+def removal_failure(node: str, obstacle: str) -> ProbeFailure:
+    """Returns what stands for the probes of a removed node whose drives are still in the rings."""
+    return ProbeFailure(
+        "removed", node, f"node {node} was removed, but its drives cannot leave the rings yet: {obstacle}"
+    )
+
+
 def probe_failures(results: Mapping[DrivePlace, ProbeResult], names: Mapping[Address, str]) -> Iterator[ProbeFailure]:
     """Yields one failure for each node with a server that is unreachable, and one for each other drive that failed.
 

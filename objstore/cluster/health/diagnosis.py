@@ -36,6 +36,7 @@ STEPS = {
     "certificate": _RENEWAL,
     "certificate-rejected": _RENEWAL,
     "unreachable": "Start the node, or repair the network between the nodes.",
+    "removed": "Add a node, or drives to the other nodes. The drives then leave the rings by themselves.",
     "unusable": "Check these drives on their nodes. To list them: objstore status --cluster {directory} --all",
     "copies": "Restore or replace the unavailable nodes and drives. To list them: "
     "objstore status --cluster {directory} --all",
@@ -117,7 +118,19 @@ PHRASE_STEPS = {
     },
 }
 """The same for each kind of problem. Doctor examines only its own node. A text with "; to …" names its own fix."""
-_FAILURES = ("wrong-server", "disk", "node", "process", "unreachable", "full", "unusable", "empty", "ring", "unknown")
+_FAILURES = (
+    "wrong-server",
+    "disk",
+    "node",
+    "process",
+    "unreachable",
+    "removed",
+    "full",
+    "unusable",
+    "empty",
+    "ring",
+    "unknown",
+)
 """The kinds of problem that cause others, in the order in which they are shown."""
 _CONSEQUENCES = frozenset({"copies", "fragments", "pass-failed", "handoffs", "async-pending", "votes"})
 _OF_BACKFILL = frozenset({"fragments", "pass-failed", "handoffs", "async-pending"})

@@ -5,7 +5,8 @@ Every node has the same file. Only the coordinator changes it, and its agent dis
 An address is the exception, which each node changes for itself while it is stopped (cluster/formation/readdressing.py).
 
     {"cluster": 32 hex, "term": 1, "version": 4, "holder": node id, "rsync_port": 6203, "weights_by_size": true,
-     "key_generation": 0, "removed": [node id], "removed_s": 0, "nodes": [
+     "key_generation": 0, "removed": [node id], "removed_s": 0, "departed": [{"node": as below, "obstacle": text}],
+     "nodes": [
         {"id": 16 hex, "name": "n1", "zone": "z1", "zone_number": 1, "ip": "10.0.0.1", "agent_port": 6199,
          "fingerprint": SHA-256 of the certificate, "ports": {"object": 6200, "container": 6201, "account": 6202}}]}
 
@@ -36,6 +37,7 @@ BYTES_MAX = 1 << 20
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,31}\Z")
 _HOST_NAME = re.compile(r"(?=.{1,253}\Z)(?:(?!-)[a-z0-9_-]{1,63}\.)*(?![0-9]+\Z|0x|-)[a-z0-9_-]{1,63}\Z")
 """A name in lower case. Its last label is not a number, which the resolver would read as part of an address."""
+_OBSTACLE_MAX = 1000
 _ZONE_NUMBER_MAX = (1 << 31) - 1
 
 MembersVersion = tuple[int, int]
@@ -65,6 +67,19 @@ class ClusterMember:
     fingerprint: str
     ports: dict[str, int]
 
+    @property
+    def server_addresses(self) -> frozenset[Address]:
+        """The addresses of its storage servers, as they appear in the rings."""
+        return frozenset((self.ip, self.ports[kind]) for kind in STORAGE_KINDS)
+
+
+@dataclass(frozen=True, slots=True)
+class DepartedNode:
+    """A removed node whose drives are still in the rings. `obstacle` says why, and what would let them leave."""
+
+    node: ClusterMember
+    obstacle: str
+
 
 @dataclass(frozen=True, slots=True)
 class Members:
@@ -77,6 +92,7 @@ class Members:
     key_generation: The first generation of the cluster key that no removed node has, or 0 if none has been removed.
     removed_s: When a node was last removed, in seconds since 1970, or 0.
     removed: The ids of all removed nodes. A machine that joins again gets a new id.
+    departed: Those of them whose drives could not leave the rings yet (cluster/rebalance/member_changes.py).
     """
 
     cluster: str
@@ -90,6 +106,7 @@ class Members:
     key_generation: int = 0
     removed_s: int = 0
     removed: tuple[str, ...] = ()
+    departed: tuple[DepartedNode, ...] = ()
 
     @property
     def term_and_version(self) -> MembersVersion:
@@ -124,7 +141,7 @@ class Members:
 
     def server_addresses(self) -> frozenset[Address]:
         """Returns the addresses of all members' storage servers, as they appear in the rings."""
-        return frozenset((node.ip, node.ports[kind]) for node in self.nodes for kind in STORAGE_KINDS)
+        return frozenset(address for node in self.nodes for address in node.server_addresses)
 
     def missed_removals(self, theirs: Members) -> list[str]:
         """Returns the ids of the nodes whose removal only the other members file records."""
@@ -146,7 +163,10 @@ class Members:
     # Changes. Each returns a copy with the next version.
 
     def with_node(self, node: ClusterMember) -> Members:
-        """Adds a node, or replaces the entry that has its id. Raises MembersError."""
+        """Adds a node, or replaces the entry that has its id. Raises MembersError.
+
+        At the address of a departed node, it takes over that node's drives in the rings.
+        """
         if node.id in self.removed:
             raise MembersError("this node has been removed from the cluster; delete its directory, and join again")
         others = [each for each in self.nodes if each.id != node.id]
@@ -161,10 +181,16 @@ class Members:
                 )
             if other.ip == node.ip and set(other.ports.values()) & set(node.ports.values()):
                 raise MembersError(f"node {other.name} has the same address and storage ports ({node.ip})")
+        departed = tuple(each for each in self.departed if (each.node.ip, each.node.ports) != (node.ip, node.ports))
+        if taken := [each.node.name for each in departed if each.node.server_addresses & node.server_addresses]:
+            raise MembersError(
+                f"the removed node {taken[0]} has some of these ports; use the same --node-port, or another --ip"
+            )
         if len(others) >= NODES_MAX:
             raise MembersError(f"a cluster has at most {NODES_MAX} nodes")
         position = next((i for i, each in enumerate(self.nodes) if each.id == node.id), len(others))
-        return replace(self, version=self.version + 1, nodes=(*others[:position], node, *others[position:]))
+        nodes = (*others[:position], node, *others[position:])
+        return replace(self, version=self.version + 1, nodes=nodes, departed=departed)
 
     def without_node(self, node_id: str, key_generation: int = 1, now_s: float = 0.0) -> Members:
         """Removes a node, which has no key of this generation. Raises MembersError if it is the coordinator."""
@@ -176,6 +202,13 @@ class Members:
         nodes = tuple(node for node in self.nodes if node.id != node_id)
         later = replace(self, version=self.version + 1, nodes=nodes, key_generation=key_generation)
         return replace(later, removed=(*self.removed, node_id), removed_s=int(now_s))
+
+    def with_obstacle(self, node: ClusterMember, obstacle: str) -> Members:
+        """Records why a removed node's drives stay in the rings. "" means that they have left."""
+        departed = [each for each in self.departed if each.node.id != node.id]
+        if obstacle:
+            departed.append(DepartedNode(node, "".join(filter(str.isprintable, obstacle))[:_OBSTACLE_MAX]))
+        return replace(self, version=self.version + 1, departed=tuple(departed))
 
     def with_coordinator(self, node_id: str) -> Members:
         """Makes a node the coordinator of the next term. Raises MembersError."""
@@ -191,7 +224,8 @@ class Members:
 
 def free_name(members: Members) -> str:
     """Returns the name that follows the highest one in use in the sequence n1, n2, …"""
-    numbers = [int(node.name[1:]) for node in members.nodes if re.fullmatch(r"n[0-9]{1,9}", node.name)]
+    nodes = (*members.nodes, *(each.node for each in members.departed))
+    numbers = [int(node.name[1:]) for node in nodes if re.fullmatch(r"n[0-9]{1,9}", node.name)]
     return f"n{max(numbers, default=0) + 1}"
 
 
@@ -327,6 +361,10 @@ def _members(fields: Fields) -> Members:
         key_generation=fields.number("key_generation") if "key_generation" in fields else 0,
         removed_s=fields.number("removed_s") if "removed_s" in fields else 0,
         removed=_removed_of(fields),
+        departed=tuple(
+            DepartedNode(member_of(each.object("node")), each.text("obstacle", _OBSTACLE_MAX))
+            for each in (fields.objects("departed", NODES_MAX) if "departed" in fields else ())
+        ),
     )
     for what, values in (
         ("id", [node.id for node in members.nodes]),

@@ -28,6 +28,7 @@ from objstore.cluster.health.availability import (
     largest_uploads,
     late_probes,
     probe_failures,
+    removal_failure,
     with_full_drives,
 )
 from objstore.cluster.health.backfill import BackfillCounter
@@ -49,6 +50,7 @@ from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.local.identity import drive_problem, identity_of, inspecting_guards
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
 from objstore.cluster.state.change_steps import ChangeSteps
+from objstore.cluster.state.members import DepartedNode
 from objstore.cluster.state.members import read as read_members
 from objstore.cluster.status.changes import local_change
 from objstore.cluster.status.damage import spare_copies
@@ -137,9 +139,11 @@ def gather(
     rings = load_rings(servers)
     inspections = _inspections(directory, servers, rings, DRIVE_SHARE * deadline_s)
     own_rings = next(iter(rings.values())) if rings else load_rings_in(directory.etc)  # A proxy may have no drives.
+    members, coordinator, departed = _membership(directory)
+    gone = {(address, "") for each in departed for address in each.node.server_addresses}
     with ThreadPoolExecutor(3) as pool:
         identities = pool.submit(_wrong_servers, process_facts, servers, rings, is_local)
-        probes = pool.submit(_probe, directory, own_rings, servers, _lost(process_facts, servers, ()), probed)
+        probes = pool.submit(_probe, directory, own_rings, servers, _lost(process_facts, servers, ()) | gone, probed)
         view = pool.submit(OtherNodes) if is_local else pool.submit(_remote_nodes, directory, set(inspections))
         found = call_with_timeout(inspections, deadline_s)
     wrong, results, elsewhere = identities.result(), probes.result(), view.result()
@@ -147,9 +151,8 @@ def gather(
     # A slow inspection alone does not make replicas count as lost, because this process may only be busy.
     unresponsive = [node for node in inspections if node not in found]
     node_at = {server.address: server.node for server in servers}
-    lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong}
+    lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong} | gone
     full = _places_of(servers, (disk for disk in disks if disk.is_full))
-    members, coordinator = _member_names(directory)
     names, policies = members | node_at, configured_policies(directory)
     results = {place: each for place, each in results.items() if lost.isdisjoint([place, (place[0], "")])}
     count_replicas = partial(
@@ -197,7 +200,11 @@ def gather(
         elsewhere,
         combined_report(each.reconstruction for node, each in found.items() if node in running),
         _reclaim_horizon([each.horizons for each in found.values()]),
-        (*probe_failures(unexplained, names), *late_probes(late, names)),
+        (
+            *probe_failures(unexplained, names),
+            *late_probes(late, names),
+            *(removal_failure(each.node.name, each.obstacle) for each in departed),
+        ),
         lost_elsewhere,
         full,
         (*unresponsive, *(name for each in found.values() for name in each.uninspected)),
@@ -274,15 +281,16 @@ def _lost_elsewhere(
     return frozenset({*unprobed, *(place for place, each in results.items() if each.is_lost and place[0] not in local)})
 
 
-def _member_names(directory: ClusterDirectory) -> tuple[dict[Address, str], str]:
-    """Returns the node of each storage server of a multi-node cluster, and the name of its ring coordinator."""
+def _membership(directory: ClusterDirectory) -> tuple[dict[Address, str], str, Sequence[DepartedNode]]:
+    """Returns the node of each storage server of a multi-node cluster, its ring coordinator and its departed nodes."""
     try:
         members = read_members(directory.etc)
     except DomainError, OSError:  # The state of the other nodes is then reported as unknown.
         members = None
     if members is None:
-        return {}, ""
-    return {(node.ip, port): node.name for node in members.nodes for port in node.ports.values()}, members.holding.name
+        return {}, "", ()
+    names = {address: node.name for node in members.nodes for address in node.server_addresses}
+    return names, members.holding.name, members.departed
 
 
 def _local_digests(servers: Sequence[ServerFile]) -> dict[str, dict[str, str]]:

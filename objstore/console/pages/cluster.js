@@ -39,7 +39,7 @@ const MEANINGS = /** @type {Record<string, string>} */ ({
 const STATES = /** @type {Record<string, string>} */ ({ ready: "running", held: "stopped", silent: "unresponsive", late: "state unknown" });
 const DRAIN_TEXTS = /** @type {Record<string, string>} */ ({ draining: "Draining: data is left to move", drained: "Drained: empty" });
 /** Kinds of problems whose text begins with a short sentence, such as "drive n2/d1 is missing". */
-const HEADLINES = ["disk", "node", "process", "unreachable", "unusable", "full", "near-full"];
+const HEADLINES = ["disk", "node", "process", "unreachable", "removed", "unusable", "full", "near-full"];
 
 /**
  * Summarizes the health in one line, such as "Drive n2/d1 is missing. Requests are served by the remaining replicas."

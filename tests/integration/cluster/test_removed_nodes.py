@@ -17,13 +17,15 @@ from objstore.cluster.formation.greeting import SecretsRequest, greet
 from objstore.cluster.formation.newcomer import PROVISIONAL, Newcomer, NewcomerPlan, provisional_identity
 from objstore.cluster.formation.peer_list import NotYet
 from objstore.cluster.formation.secret import PeerKey
-from objstore.cluster.rebalance.changes import RemoveNode
+from objstore.cluster.health.rules import health_problems
+from objstore.cluster.rebalance.changes import AddDrives, NewDrive, RemoveNode
 from objstore.cluster.rebalance.messages import CoordinatorRefused
 from objstore.cluster.rebalance.node_addresses import address_of
 from objstore.cluster.setup.drives import prepare_drives
 from objstore.cluster.setup.init import InitPlan
 from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import MembersError
+from objstore.cluster.status.collect import gather
 from objstore.cluster.trust import certificate
 from objstore.cluster.trust.channel import exchange
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
@@ -33,6 +35,7 @@ from objstore.core.errors import DomainError
 from objstore.node.key_follower import _fetch_without_agent
 from objstore.replication.rsync_login import credentials
 from objstore.ring.formats.ring_file import load
+from objstore.ring.heirs import is_heir
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.http import PATIENCE_S
@@ -94,6 +97,58 @@ def test_the_removal_returns_when_the_key_of_the_node_opens_nothing(agents):
         agents.blocking(third.agent.key_catch_up.fetch)
     with pytest.raises(JoinError, match="expired"):
         agents.join()
+
+
+@pytest.fixture
+def three_drives(tmp_path, monkeypatch):
+    """A cluster with three replicas, from which the third node has been removed."""
+    monkeypatch.setattr(key_rotation, "ABSENCE_S", 0)
+    with Agents(tmp_path) as agents:
+        first, _, third = agents.first(), agents.join(), agents.join()
+        first.round()
+        client = first.client()
+        plan = agents.blocking(client.plan, RemoveNode(address_of(client.members.named("n3")), is_lost=True))
+        assert not plan.refusals and "2 would be left; add a drive" in plan.notes[0]
+        remove(agents, "n3")
+        first.round()
+        assert names_at(first) == ["n1", "n2"] and third.ip in hosts_in_ring(first)
+        yield agents
+
+
+def advice_at(node):
+    problems = health_problems(gather(node.directory, [], []), 0)
+    return [each.text for each in problems if each.what == "removed"]
+
+
+@pytest.mark.long_except("node")
+@pytest.mark.parametrize("added", ["node", "drive"])
+def test_a_lost_node_is_locked_out_at_once_and_leaves_the_rings_when_there_is_room(three_drives, added):
+    agents, (first, second, third) = three_drives, three_drives.nodes
+    assert_locked_out(agents, third, first, second)
+    (text,) = agents.blocking(advice_at, second)
+    assert text.startswith("node n3 was removed") and "add a drive" in text
+    if added == "node":
+        agents.token = agents.new_token()
+        agents.join()
+    else:
+        agents.blocking(lambda: second.client().take_over(is_lost=False))
+        first, second, client = second, first, second.client()
+        change = AddDrives(address_of(client.members.named("n1")), 1, (NewDrive("d2", 100.0),))
+        agents.blocking(lambda: client.apply(change, client.version()))
+    first.round(), first.round()
+    assert third.ip not in hosts_in_ring(first) | hosts_in_ring(second)
+    assert not members_file.read(second.etc).departed and "n3" not in names_at(second)
+
+
+@pytest.mark.long
+def test_a_node_that_joins_at_the_address_of_a_lost_one_inherits_its_drives(three_drives):
+    agents, (first, _, third) = three_drives, three_drives.nodes
+    third.stop()
+    agents.token = agents.new_token()
+    agents.join(ip=third.ip)
+    first.round()
+    (device,) = (each for each in load(first.etc / "object.ring.gz").devices if each and each.ip == third.ip)
+    assert is_heir(device) and not members_file.read(first.etc).departed
 
 
 @pytest.mark.parametrize("how", ["agent", *(pytest.param(each, marks=LONG) for each in ("no agent", "no coordinator"))])
@@ -218,7 +273,7 @@ def test_a_removed_node_that_has_taken_over_gains_no_member_that_knows_of_the_re
     converge(agents, first.start(), second, third)
     assert_locked_out(agents, third, first)
     assert first.agent.membership.is_coordinator and names_at(first) == ["n1", "n2"]
-    with pytest.raises(MembersError, match="follows n3, which had been removed"):
+    with pytest.raises(MembersError, match="follows n3, which became the ring coordinator"):
         agents.blocking(second.agent.key_catch_up.fetch)
 
 
