@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import ssl
 from collections.abc import Callable, Sequence
 from functools import partial
+from pathlib import Path
 
 from objstore.admin.configuration import replica
 from objstore.admin.configuration.settings import node_values
@@ -27,7 +29,6 @@ from objstore.cluster.activity.pages import node_response
 from objstore.cluster.agent import service
 from objstore.cluster.agent.app import AgentApp
 from objstore.cluster.agent.client import is_multi_node
-from objstore.cluster.agent.distribution import ROUND_EVERY_S
 from objstore.cluster.agent.service import Agent
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
 from objstore.cluster.formation.endpoint import PeerEndpoint, member_state
@@ -44,6 +45,7 @@ from objstore.http.transport.tls import server_context
 from objstore.http.wsgi.environ import WSGIApp
 from objstore.node import rsync_daemon
 from objstore.node.rollback_watch import RollbackWatch
+from objstore.node.steps import round_pause_s
 from objstore.node.watchdog import spawn_watchdog
 from objstore.runtime import green
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
@@ -96,7 +98,7 @@ def serve(directory: ClusterDirectory, is_alone: bool, worker: Worker) -> None:
     http = Server(sock, _application(directory, served, rounds), limits=LIMITS, logger=_log, tls=tls)
     task = green.spawn(http.serve)
     watchdog = spawn_watchdog()
-    loop = green.spawn(rounds.run, served)
+    loop = green.spawn(rounds.run, served, directory.etc)
     watch = RollbackWatch(directory, served.membership)
     green.sleep(0)
     _log.info("serving role=%s node=%s address=%s:%d", ROLE, worker.program.node, *worker.program.addresses[0])
@@ -164,7 +166,7 @@ def _admit_to_rsync(directory: ClusterDirectory, addresses: Sequence[str]) -> No
 
 
 class _Rounds:
-    """The scheduler of the ring coordinator's rounds, which runs one every ROUND_EVERY_S and right after a change."""
+    """The scheduler of the ring coordinator's rounds, which runs one every few seconds and right after a change."""
 
     def __init__(
         self,
@@ -197,7 +199,7 @@ class _Rounds:
             if self._is_requested and not self._due.is_set:
                 self._due.set()
 
-    def run(self, served: Agent) -> None:
+    def run(self, served: Agent, etc: Path) -> None:
         # The ring coordinator may still be starting, or another node may have taken over the role.
         with contextlib.suppress(DomainError):
             self._pool.run(served.announce)
@@ -206,13 +208,16 @@ class _Rounds:
             self._is_requested, self._due = False, green.Future()
             # The results of a round reach all nodes in the next one. That round runs immediately, but never twice in a
             # row.
+            began_s = green.monotonic()
             is_again = self._round(served) and not is_again
             self._attempt(served.follow_key, "cannot confirm the cluster key")
             self._attempt(served.authority.follow, "cannot maintain the self-signed certificate")
             self._publish_addresses()
             if not is_again:
+                round_s = green.monotonic() - began_s if served.membership.is_coordinator else math.inf
+                pause_s = self._pool.run(round_pause_s, etc, round_s)
                 with contextlib.suppress(green.TimedOut):
-                    self._due.wait(ROUND_EVERY_S)
+                    self._due.wait(pause_s)
 
     def _attempt(self, call: Callable[[], None], failure: str) -> None:
         """Runs a call in a native thread, and logs each new reason for its failure."""

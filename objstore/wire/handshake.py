@@ -74,7 +74,7 @@ class HandshakeAgreement:
 
 
 def new_nonce(now_s: float) -> bytes:
-    return (int(now_s) % 256**_TIME_BYTES).to_bytes(_TIME_BYTES) + secrets.token_bytes(NONCE_BYTES - _TIME_BYTES)
+    return (int(now_s) % (1 << 8 * _TIME_BYTES)).to_bytes(_TIME_BYTES) + secrets.token_bytes(NONCE_BYTES - _TIME_BYTES)
 
 
 def time_in(nonce: bytes) -> int:
