@@ -14,6 +14,7 @@ from tests.cluster.test_configuration import done
 from tests.cluster.test_replica_growth import Load
 from tests.s3.signing import Signer
 from tests.support.cluster import PATIENCE_S, until
+from tests.support.machines import Machines
 from tests.support.peer_nodes import Peer, wait_until_settled
 from tests.support.ports import PortBlock
 
@@ -100,3 +101,27 @@ def test_a_removed_peer_is_locked_out_without_a_failed_request_and_returns_with_
         assert key_of(removed) == key_of(first)
         for peer in peers:
             peer.assert_no_traceback()
+
+
+def test_one_of_three_nodes_is_removed_at_once_and_a_new_one_receives_its_replicas(tmp_path):
+    with Machines(tmp_path) as machines:
+        first, second, stolen = machines.add(), machines.add(), machines.add()
+        root = first.directory.root
+
+        def is_safe():
+            return "survive the loss of any one" in first.objstore("status", root, "--all")[1]
+
+        until(is_safe, "the data has spread", 4 * PATIENCE_S, 5)
+        assert first.request("PUT", "/box")[0] == first.request("PUT", "/box/kept", b"data")[0] == 201
+        code, output, error = second.objstore("node", "remove", second.directory.root, "n3", "--lost", "--yes")
+        assert code == 0 and "stay in the rings" in output, error
+        until(lambda: stolen.raw_request("GET", "/auth/v1.0")[0] == 503, "the removed node refuses clients", poll_s=1)
+        assert second.request("PUT", "/box/later", b"data")[0] == 201
+        report = json.loads(first.objstore("status", root, "--json")[1])
+        assert [report["reasons"][index]["what"] for index in report["causes"]] == ["removed"], report["reasons"]
+        assert report["requests"]["state"] == "served"
+        stolen.stop()
+        machines.add()
+        until(is_safe, "the new node has the replicas", 4 * PATIENCE_S, 5)
+        first.stop()
+        until(lambda: second.request("GET", "/box/later")[::2] == (200, b"data"), "the other two serve it", poll_s=1)
