@@ -6,6 +6,7 @@ import queue
 import threading
 import time
 from collections.abc import Callable, Hashable, Mapping
+from concurrent.futures import Executor, wait
 from functools import partial
 
 _overdue_at: dict[object, tuple[str, float]] = {}
@@ -34,6 +35,18 @@ def call_with_timeout[K: Hashable, T](asked: Mapping[K, Callable[[], T]], deadli
             break
         received[key] = result
     return {key: received[key] for key in asked if key in received}
+
+
+def call_in_executor[K: Hashable, T](
+    executor: Executor, asked: Mapping[K, Callable[[], T]], deadline_s: float
+) -> dict[K, T]:
+    """Works like call_with_timeout(), but in lasting threads.
+
+    Calls on green sockets need that, because each thread creates a hub, whose descriptors outlive it.
+    """
+    futures = {key: executor.submit(call) for key, call in asked.items()}
+    done, _ = wait(futures.values(), deadline_s)
+    return {key: future.result() for key, future in futures.items() if future in done and not future.exception()}
 
 
 def call_on_drives[T](calls: Mapping[str, Callable[[], T]], deadline_s: float) -> dict[str, T]:
