@@ -349,4 +349,4 @@ def test_another_store_is_never_asked_for_identities(cluster, new, tmp_path):
     ok(source.put("/foreign"))
     run = Importer(cluster, cluster.endpoint, tmp_path, login=new.root)
     assert run("foreign=foreign-copy") == {} and "only MinIO shows them" in run.notices
-    assert run.text("--identities", "yes")[0] == 2
+    assert run("foreign=foreign-copy", "--identities", "yes") == {} and "only MinIO shows them" in run.notices

@@ -17,6 +17,7 @@ from urllib.parse import unquote
 from objstore.admin.importing.journal import ImportJournal
 from objstore.admin.importing.model import REHEARSED, ImportRecord, ImportWrite, MissingDependency, ObjectContent
 from objstore.admin.importing.settings import FOREIGN_OBJECTS, STALE_GRANTS, SettingsLedger, reporting
+from objstore.admin.importing.source_users import SourceUsers
 from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
@@ -68,13 +69,14 @@ class SwiftContainerPair:
         workers: Workers,
         *,
         keeps_times: bool,
+        users: SourceUsers,
         s3_protections: Callable[[str], list[str]] = lambda _: [],
         rehearsed: Collection[str] | None = None,
     ) -> None:
         self.source_name = self.name = name
         self._source, self._destination = source, destination
         self._workers, self._keeps_times = workers, keeps_times
-        self._s3_protections = s3_protections
+        self._users, self._s3_protections = users, s3_protections
         self._rehearsed, self._is_dry = rehearsed or (), rehearsed is not None
         self._unsent: dict[str, str] = {}
         """The settings that a dry run would have written."""
@@ -115,6 +117,8 @@ class SwiftContainerPair:
         names = {name for name in found if name.startswith("x-container-meta-") or name in _ACLS + _IN_FINAL_PASS}
         for name in sorted((names | written).difference(_GRANT_ACCESS if reasons else ())):
             with reporting(name, self.name, reasons):
+                if name in _ACLS:
+                    reasons += self._users.reasons(self.name, name, self._users.acl(found.get(name, ""))[1])
                 if has_foreign and name in _GRANT_ACCESS and name not in written:
                     raise ClientError(FOREIGN_OBJECTS)
                 if is_final or name not in _IN_FINAL_PASS:
@@ -284,7 +288,8 @@ class SwiftContainerPair:
             raise NotCopyable(f"the account {account.name} has no container with this name")
         return found
 
-    def _copy_setting(self, name: str, wanted: str) -> None:
+    def _copy_setting(self, name: str, value: str) -> None:
+        wanted = self._users.acl(value)[0] if name in _ACLS else value
         self._ledger.copy(name, wanted, partial(self._current, name), partial(self._set, name))
 
     def _current(self, name: str) -> str:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from objstore.cli.importing.display import ImportDisplay
 from objstore.cli.importing.drives import DriveReader, drive_paths, root_user
-from objstore.cli.importing.runs import ImportRun
+from objstore.cli.importing.runs import ImportRun, check_same_names
 from objstore.cli.importing.source import source_of
 from objstore.cli.importing.stores import StoreReader
 from objstore.cli.login import add_arguments as add_login
@@ -52,7 +52,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--recheck", action="store_true", help="also compare tags, ACLs and locks, with a request for each version")
     add("--parallel", type=partial(_number, 64), default=8, metavar="N", help="the number of parallel transfers (8)")
     add("--new-times", action="store_true", help="give the copies the current time instead of the source's")
-    add("--identities", choices=("yes", "no"), help="copy MinIO's users and keys (default: unless BUCKET is given)")
+    add(
+        "--identities",
+        choices=("yes", "no"),
+        help="copy MinIO's users and keys (default: unless BUCKET is given); for other sources, keep users "
+        "in ACLs and policies",
+    )
     add("--hidden-keys", type=Path, metavar="FILE", help="look up these BUCKET/KEY lines if MinIO does not list them")
     add("--state", type=Path, metavar="FILE", help="the import's state (default: in ~/.local/state/objstore)")
     add("--version-map", type=Path, metavar="FILE", help="write the old and the new id of each version to this file")
@@ -70,10 +75,9 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError("two buckets cannot be imported into the same bucket", code=USAGE)
     if source and source.credentials is None and any(old != new for old, new in arguments.buckets):
         raise CommandError("a Swift container keeps its name, because manifests and symlinks refer to it", code=USAGE)
-    if arguments.identities == "yes" and any(old != new for old, new in arguments.buckets):
-        raise CommandError("--identities yes needs the same bucket names, because policies refer to them", code=USAGE)
     display = ImportDisplay(terminal, is_json=arguments.json, is_dry=arguments.dry_run)
     if source is None:
+        check_same_names(arguments)
         drives = DriveReader.open(arguments, display, paths, root_user(environ))
         return with_s3(arguments, terminal, ImportRun(arguments, terminal, display, drives).run_with_s3)
     with closing(Session(source.login, TlsTrust(arguments.source_cacert, arguments.source_insecure))) as session:

@@ -71,6 +71,12 @@ class SourceReader(Protocol):
         """Closes the idle connections."""
 
 
+def check_same_names(arguments: argparse.Namespace) -> None:
+    """Raises CommandError if MinIO's identities are to be copied although a bucket is renamed."""
+    if arguments.identities == "yes" and any(old != new for old, new in arguments.buckets):
+        raise CommandError("--identities yes needs the same bucket names, because policies refer to them", code=USAGE)
+
+
 def copies_identities(arguments: argparse.Namespace, display: ImportDisplay) -> bool:
     """Returns whether the options ask for the identities, and says so if they are left out only by default."""
     if arguments.buckets and arguments.identities is None:

@@ -14,9 +14,10 @@ from objstore.admin.importing.passes import ImportPass
 from objstore.admin.importing.s3.bucket import protections_of
 from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.pair import S3BucketPair
+from objstore.admin.importing.source_users import SourceUsers
 from objstore.admin.importing.swift import SwiftContainerPair
 from objstore.cli.importing.display import ImportDisplay
-from objstore.cli.importing.runs import ImportDestination, copies_identities, withholds_identities
+from objstore.cli.importing.runs import ImportDestination, check_same_names, copies_identities, withholds_identities
 from objstore.cli.importing.source import ImportSource
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError
@@ -54,9 +55,10 @@ class StoreReader:
 
     def begin(self, new: ImportDestination) -> None:
         if self._old_s3 is None or new.admin is None or not self._from_source(partial(is_minio, self._old_s3)):
-            if self._arguments.hidden_keys or self._arguments.identities == "yes":
-                raise CommandError("--identities yes and --hidden-keys need MinIO as the source", code=USAGE)
+            if self._arguments.hidden_keys:
+                raise CommandError("--hidden-keys needs MinIO as the source", code=USAGE)
             return
+        check_same_names(self._arguments)
         key_file = self._arguments.hidden_keys and self._arguments.hidden_keys.expanduser()
         if key_file:
             key_file.open().close()  # A missing file is reported before anything is copied.
@@ -76,19 +78,21 @@ class StoreReader:
         self, buckets: Sequence[tuple[str, str]], new: ImportDestination, one_pass: ImportPass
     ) -> list[BucketPair]:
         keeps_times, journal, workers = not self._arguments.new_times, one_pass.journal, one_pass.workers
+        choice = self._arguments.identities
+        users = SourceUsers(are_the_same=choice == "yes", notice=self._display.notice if choice == "no" else None)
         if self._old_s3 is None or new.s3 is None:
             rehearsed = {name for name, _ in buckets} if one_pass.is_dry else None
             return [
                 SwiftContainerPair(
                     self._old, new.account, name, journal, workers,
-                    keeps_times=keeps_times, s3_protections=self._s3_protections, rehearsed=rehearsed,
+                    keeps_times=keeps_times, users=users, s3_protections=self._s3_protections, rehearsed=rehearsed,
                 )
                 for name, _ in buckets
             ]  # fmt: skip
         return [
             S3BucketPair(
                 self._old_s3, new.s3, names, journal, workers,
-                keeps_times=keeps_times, is_dry=one_pass.is_dry, minio=self._minio,
+                keeps_times=keeps_times, is_dry=one_pass.is_dry, minio=self._minio, users=users,
             )
             for names in buckets
         ]  # fmt: skip

@@ -10,7 +10,9 @@ from tests.support.importing import (
     HOLD,
     KEY,
     LIFECYCLE,
+    NEW,
     OLD,
+    READER,
     RETENTION,
     VERSIONING,
     Importer,
@@ -278,3 +280,42 @@ def test_a_swift_source_does_not_publish_what_its_s3_policy_denies(cluster, old,
     set_policy(old, name, secret_denial(name))
     assert "import it with an S3 source" in problems(run_swift(name, code=3))
     assert anonymous_status(cluster, f"/v1/AUTH_new/{name}/secret") == 401
+
+
+def test_a_swift_acl_admits_a_namesake_only_with_consent(cluster, name, run_swift):
+    def acls():
+        shown = cluster.request("HEAD", f"/{name}", user=NEW)[1]
+        return shown.get("x-container-read"), shown.get("x-container-write")
+
+    granted = {"X-Container-Read": f".r:.a.example,.r:-b.a.example,{READER}", "X-Container-Write": READER}
+    change_as_owner(cluster, "POST", f"/{name}", granted)
+    found = problems(run_swift(name, code=3))
+    assert found.count(READER) == 2 and "--identities yes" in found
+    assert cluster.request("GET", f"/{name}/key", user=READER)[0] == 403
+    assert acls() == (".r:.a.example,.r:-b.a.example", None)
+    run_swift(name, "--identities", "yes")
+    assert acls() == tuple(granted.values())
+    run_swift(name, "--identities", "no", "--final")
+    assert READER in run_swift.notices and acls() == (".r:.a.example,.r:-b.a.example", None)
+
+
+@pytest.mark.parametrize("naming", ["Principal", "NotPrincipal", "condition", "variable"])
+def test_a_policy_admits_a_namesake_only_with_consent(cluster, old, name, run, naming):
+    objects, reader = f"arn:aws:s3:::{name}/", {"AWS": "arn:aws:iam::new:user/reader"}
+    is_reader = {"StringEquals": {"aws:username": "reader"}}
+    statements = {
+        "Principal": [allow("s3:GetObject", f"{objects}*", Principal=reader)],
+        "NotPrincipal": [
+            public_read(name),
+            deny("s3:GetObject", f"{objects}reader", NotPrincipal={"AWS": [reader["AWS"], "arn:aws:iam::old:root"]}),
+        ],
+        "condition": [allow("s3:GetObject", f"{objects}*", Principal="*", Condition=is_reader)],
+        "variable": [allow("s3:GetObject", objects + "${aws:username}", Principal="*")],
+    }[naming]
+    ok(old.put(f"/{name}/reader", b"1"))
+    set_policy(old, name, *statements)
+    namesake = s3_client(cluster.address, READER)
+    assert "--identities yes" in problems(run(code=3))
+    assert namesake.get(f"/{name}-copy/reader").status == 403
+    run("--identities", "yes")
+    assert namesake.get(f"/{name}-copy/reader").body == b"1"

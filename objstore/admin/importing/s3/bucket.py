@@ -23,6 +23,7 @@ from objstore.admin.importing.s3.restrictions import (
     without_allows,
 )
 from objstore.admin.importing.settings import FOREIGN_OBJECTS, STALE_GRANTS, SettingsLedger, reporting
+from objstore.admin.importing.source_users import SourceUsers
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.s3 import S3Client, S3Refused, response_document
 from objstore.copying.errors import NotCopyable
@@ -89,9 +90,12 @@ class S3BucketSettings:
         source_name: str,
         name: str,
         journal: ImportJournal,
-        minio: MinioSource | None = None,
+        minio: MinioSource | None,
+        users: SourceUsers,
     ) -> None:
         self._minio = minio
+        # On MinIO, a bucket policy gives users nothing, so they lose nothing.
+        self._users = users if minio is None else SourceUsers(notice=minio.notice)
         self._source, self._destination = source, destination
         self._source_name, self._name = source_name, name
         self._ledger = SettingsLedger(journal, name)
@@ -203,8 +207,14 @@ class S3BucketSettings:
                 set_versioning(self._destination, self._name, "Suspended")
         for name in (*(_AT_THE_END if is_final else ()), *_AFTER_OBJECTS):
             with reporting(name, self._name, reasons):
-                wanted, lost = self._wanted_grants() if name == "acl" else (self._wanted(name), "")
-                reasons += [f"setting acl: {lost}"] if lost else []
+                if name == POLICY:
+                    wanted, named = self._wanted_policy()
+                    reasons += self._users.reasons(self._name, name, named)
+                elif name == "acl":
+                    wanted, lost = self._wanted_grants()
+                    reasons += [f"setting acl: {lost}"] if lost else []
+                else:
+                    wanted = self._wanted(name)
                 is_first_allow = name == POLICY and has_allow(wanted) and not self._has_granted()
                 is_new = wanted and (name == _LOCK or name not in self._ledger.names or is_first_allow)
                 if is_new and has_foreign and name in _AFFECT_ALL_OBJECTS:
@@ -248,15 +258,20 @@ class S3BucketSettings:
         return grants_of(text.encode()) if text else ("", "")
 
     def _wanted(self, name: str) -> str:
+        if name == POLICY:
+            return self._wanted_policy()[0]
         text = _read_source(self._source, self._source_name, name)
-        if name == _LOCK and "Enabled</" not in text:
-            return ""
-        if name == POLICY and text and self._minio is not None:
+        return "" if name == _LOCK and "Enabled</" not in text else text
+
+    def _wanted_policy(self) -> tuple[str, list[str]]:
+        """Returns the policy for the destination, and the names of the source's users that are left out of it."""
+        text = _read_source(self._source, self._source_name, POLICY)
+        if text and self._minio is not None:
             text = self._minio.bucket_policy(self._name, text)
-        if name != POLICY or self._source_name == self._name:
-            return text
-        old = re.escape(json.dumps(f"arn:aws:s3:::{self._source_name}")[:-1])
-        return re.sub(f'{old}(?=[/"*]|\\\\/)', f'"arn:aws:s3:::{self._name}', text)
+        if self._source_name != self._name:
+            old = re.escape(json.dumps(f"arn:aws:s3:::{self._source_name}")[:-1])
+            text = re.sub(f'{old}(?=[/"*]|\\\\/)', f'"arn:aws:s3:::{self._name}', text)
+        return self._users.policy(text)
 
     def _write(self, name: str, wanted: str) -> None:
         self._ledger.copy(name, wanted, partial(self._current, name), partial(self._send, name))

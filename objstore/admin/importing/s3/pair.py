@@ -11,6 +11,7 @@ from objstore.admin.importing.s3.bucket import S3BucketFacts, S3BucketSettings, 
 from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.rehearsal import RehearsedS3
 from objstore.admin.importing.s3.transfer import BodyTransfer, abort_leftover_uploads
+from objstore.admin.importing.source_users import SourceUsers
 from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.client.errors import ClientError
 from objstore.client.s3 import S3Client, S3Refused
@@ -77,13 +78,14 @@ class S3BucketPair:
         keeps_times: bool,
         is_dry: bool = False,
         minio: MinioSource | None = None,
+        users: SourceUsers | None = None,
     ) -> None:
         self.source_name, self.name = names
         self._is_dry, self._minio = is_dry, minio
         destination = RehearsedS3(destination, self.name) if is_dry else destination
         self._source, self._destination = source, destination
         self._journal, self._workers, self._keeps_times = journal, workers, keeps_times
-        self._settings = S3BucketSettings(source, destination, *names, journal, minio)
+        self._settings = S3BucketSettings(source, destination, *names, journal, minio, users or SourceUsers())
         self._facts = S3BucketFacts()
         self._refused: dict[tuple[str, str], str] = {}
         """The optional headers that the destination has refused, with its error codes."""

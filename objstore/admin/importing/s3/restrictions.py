@@ -30,20 +30,20 @@ def restrictions_of(name: str, text: str) -> set[str]:
 
 
 def has_allow(policy: str) -> bool:
-    return len(_denials(policy)) < len(_statements(policy))
+    return len(_denials(policy)) < len(statements_in(policy))
 
 
 def without_allows(policy: str) -> str:
     """Returns a policy with only the Deny statements, or '' if there are none."""
-    return _with_statements(policy, _denials(policy))
+    return with_statements(policy, _denials(policy))
 
 
 def tightened(old: str, new: str) -> str:
     """Returns a policy that denies what either one denies, and has only the Allow statements that both have."""
-    before, after = ([{k: v for k, v in each.items() if k != "Sid"} for each in _statements(p)] for p in (old, new))
+    before, after = ([{k: v for k, v in each.items() if k != "Sid"} for each in statements_in(p)] for p in (old, new))
     kept = [each for each in before if each.get("Effect") != "Allow" or each in after]
     kept += [each for each in after if each.get("Effect") != "Allow" and each not in before]
-    return old if kept == before else _with_statements(new or old, kept)
+    return old if kept == before else with_statements(new or old, kept)
 
 
 def read_denials(policy: str) -> str:
@@ -51,26 +51,26 @@ def read_denials(policy: str) -> str:
     narrowed = []
     for statement in _denials(policy):
         is_inverted = "NotAction" in statement
-        patterns = [str(each).lower() for each in _items(statement.get("NotAction" if is_inverted else "Action"))]
+        patterns = [str(each).lower() for each in items_of(statement.get("NotAction" if is_inverted else "Action"))]
         if reads := [read for read in _READS if any(fnmatchcase(read.lower(), p) for p in patterns) != is_inverted]:
             narrowed.append({**{k: v for k, v in statement.items() if k != "NotAction"}, "Action": reads})
-    return _with_statements(policy, narrowed)
+    return with_statements(policy, narrowed)
 
 
 def _denials(policy: str) -> list[_Statement]:
-    return [each for each in _statements(policy) if each.get("Effect") != "Allow"]
+    return [each for each in statements_in(policy) if each.get("Effect") != "Allow"]
 
 
-def _statements(policy: str) -> list[_Statement]:
+def statements_in(policy: str) -> list[_Statement]:
     try:
-        return [dict(each) for each in _items(json.loads(policy)["Statement"])] if policy else []
+        return [dict(each) for each in items_of(json.loads(policy)["Statement"])] if policy else []
     except ValueError, TypeError, KeyError, RecursionError:
         raise ClientError("the policy is not a JSON document with statements") from None
 
 
-def _with_statements(policy: str, statements: Sequence[_Statement]) -> str:
+def with_statements(policy: str, statements: Sequence[_Statement]) -> str:
     return json.dumps({**json.loads(policy), "Statement": statements}, separators=(",", ":")) if statements else ""
 
 
-def _items(value: Any) -> list[Any]:
+def items_of(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]
