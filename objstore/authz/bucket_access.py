@@ -28,6 +28,8 @@ POLICY_IDS = f"{POLICY}-ids"
 BLOCK = "objstore-public-access-block"
 OWNERSHIP = "objstore-ownership"
 OBJECT_ACLS = "objstore-object-acls"
+OWNERS_LISTED = "owners-listed"
+"""The value of OBJECT_ACLS if release 0.7 or later has set it. Every row then names an owner other than the bucket's."""
 _KEYS = frozenset({ACL, OLD_ACL, POLICY, BLOCK, OWNERSHIP, OBJECT_ACLS})
 
 BLOCK_PUBLIC_ACLS, IGNORE_PUBLIC_ACLS = "BlockPublicAcls", "IgnorePublicAcls"

@@ -6,7 +6,7 @@ Paths are unquoted text of the form /container[/object], and '' is the account. 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
@@ -23,6 +23,8 @@ from objstore.http.status import HTTPStatus, is_success
 
 PUBLIC_READ_STATEMENT = "ObjstorePublicRead"
 """The Sid of the policy statement with which `objstore bucket` lets anyone read all objects of a bucket."""
+EDIT_ATTEMPTS = 5
+"""How often a client reads and writes a setting that others keep changing."""
 _PAGE_ROWS = 10_000
 _REPORT = {"Accept": "application/json"}
 _BULK_LINES = 1000
@@ -127,14 +129,24 @@ class Account:
         except ValueError, AttributeError, TypeError, RecursionError:
             raise ClientError("the listing cannot be parsed") from None
 
-    def tags(self, container: str, name: str = "") -> Mapping[str, str]:
-        """Returns the tags of an object, or of the container if `name` is ''."""
-        return _tags(self.get(f"/{container}", {"tags-of": name, "limit": "1"}))
+    def change_tags(
+        self, container: str, name: str, change: Callable[[Mapping[str, str]], Mapping[str, str]]
+    ) -> Mapping[str, str]:
+        """Replaces the tags of an object, or of the container if `name` is '', by change(current). Returns the new set.
 
-    def replace_tags(self, container: str, name: str, tags: Mapping[str, str]) -> Mapping[str, str]:
-        """Replaces all tags, and returns the new set."""
-        headers, body = {"Content-Type": "application/json"}, BytesBody(json.dumps(tags).encode())
-        return _tags(self.session.request("POST", f"/{container}", query={"tags-of": name}, headers=headers, body=body))
+        It starts again if another client has changed them meanwhile.
+        """
+        path, query, also = f"/{container}", {"tags-of": name}, (HTTPStatus.PRECONDITION_FAILED, HTTPStatus.CONFLICT)
+        for _ in range(EDIT_ATTEMPTS):
+            found = self.get(path, {**query, "limit": "1"})
+            if (tags := change(current := _tags(found))) == current:
+                return current
+            headers = {"Content-Type": "application/json", "If-Match": found.headers.get("etag", "")}
+            body = BytesBody(json.dumps(tags).encode())
+            response = self.session.request("POST", path, query=query, headers=headers, body=body, also=also)
+            if is_success(response.status):
+                return _tags(response)
+        raise ClientError("other clients keep changing these tags; try again")
 
     def access(self, container: str, name: str, user: str) -> Mapping[str, Any]:
         """Returns the access report that doc/formats/console.md describes.

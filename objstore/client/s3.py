@@ -15,18 +15,20 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import count
 from typing import TypeVar
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
-from objstore.client.account import Account
+from objstore.client.account import EDIT_ATTEMPTS, Account
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.exchange import ReplayableBody, StreamingResponse
 from objstore.client.login import ApiResponse
 from objstore.core import s3_signing
 from objstore.core.names import wsgi_of
+from objstore.core.unchanged import IF_SETTING, digest_of
 from objstore.http.s3_documents import MalformedDocument, read_document, text_in
-from objstore.http.status import is_success
+from objstore.http.status import HTTPStatus, is_success
 
 _T = TypeVar("_T")
 _SPACES = re.compile(r"[ \t]+")
@@ -114,6 +116,36 @@ class S3Client:
             if absent and error.code == absent:
                 return None
             raise
+
+    def edit(
+        self,
+        bucket: str,
+        subresource: str,
+        change: Callable[[bytes | None], bytes | None],
+        *,
+        absent: str = "",
+        kept: Sequence[str] = (),
+    ) -> None:
+        """Replaces a configuration by change(current), and starts again if another client has changed it meanwhile.
+
+        absent: As in read(). None stands for no configuration.
+        kept: The response headers that are a part of the configuration.
+        """
+        for attempt in count(1):
+            try:
+                found = self.request("GET", bucket, {subresource: ""})
+                current, headers = found.body, {name: found.headers[name] for name in kept if name in found.headers}
+            except S3Refused as error:
+                if not absent or error.code != absent:
+                    raise
+                current, headers = None, {}
+            body, headers[IF_SETTING] = change(current), digest_of(current)
+            try:
+                self.request("DELETE" if body is None else "PUT", bucket, {subresource: ""}, body or b"", headers)
+                return
+            except S3Refused as error:
+                if error.status != HTTPStatus.PRECONDITION_FAILED or attempt == EDIT_ATTEMPTS:
+                    raise
 
     def _with_known_key(self, send: Callable[[S3Credentials], _T]) -> _T:
         for credentials in self._credentials:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import unquote
 
-from objstore.authz.bucket_access import ENFORCED, OBJECT_ACL
+from objstore.authz.bucket_access import ENFORCED, OBJECT_ACL, OBJECT_ACLS, OWNERS_LISTED
 from objstore.authz.s3_acl import stored_grants
 from objstore.core.http.headers import environ_key
 from objstore.core.names import quoted
@@ -43,9 +43,15 @@ def owner_of_row(row: Mapping[str, Any]) -> str:
 
 
 def owner_elements(call: S3Call, listed: Sequence[str]) -> list[str]:
-    """Returns the Owner element for each result of owner_of_row(). Raises S3Error."""
-    names = {each: unquote(each) or call.owner for each in set(listed)}
-    if any(names) and access_of(call, call.bucket_info).ownership == ENFORCED:
+    """Returns the Owner element for each result of owner_of_row(), or "" if that is unknown. Raises S3Error.
+
+    Rows from before release 0.7 name no owner. That matters only if some object of the bucket had an ACL then.
+    """
+    is_complete = call.known_sysmeta.get(OBJECT_ACLS, OWNERS_LISTED) == OWNERS_LISTED
+    names = {each: unquote(each) or (call.owner if is_complete else "") for each in set(listed)}
+    if (any(names) or not is_complete) and access_of(call, call.bucket_info).ownership == ENFORCED:
         names = dict.fromkeys(names, call.owner)
-    elements = {each: element("Owner", [("ID", name), ("DisplayName", name)]) for each, name in names.items()}
+    elements = {
+        each: element("Owner", [("ID", name), ("DisplayName", name)]) if name else "" for each, name in names.items()
+    }
     return [elements[each] for each in listed]

@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
 from objstore.core.http.headers import environ_key, header_name
+from objstore.core.unchanged import IF_SETTING
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.s3.access import acls, policies, public_access
@@ -41,6 +42,7 @@ from objstore.s3.operations.multipart import completion, parts, uploads
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.target import SUBRESOURCES as SUBRESOURCES
 from objstore.s3.protocol.target import S3Target
+from objstore.s3.setting_conditions import conditional
 from objstore.s3.website import operations as website
 
 Operation = Callable[[S3Call], Response]
@@ -76,6 +78,17 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     website.OPERATIONS,
 )
 _OPERATIONS = {route: operation for table in TABLES for route, operation in table.items()}
+_READ_AS = {
+    name: name
+    for name in ("cors", "encryption", "lifecycle", "notification", "object-lock", "policy", "replication", "website")
+} | {"retention": "retention", "snapshot-schedule": "snapshots"}
+"""The subresources whose writes accept IF_SETTING, each with the one that shows its value."""
+_OF_SETTINGS = {
+    (method, kind, name): conditional(operation, _OPERATIONS["GET", kind, _READ_AS[name]])
+    for (method, kind, name), operation in _OPERATIONS.items()
+    if method != "GET" and name in _READ_AS
+}
+_OPERATIONS |= _OF_SETTINGS
 
 
 class Feature(NamedTuple):
@@ -111,6 +124,7 @@ FEATURES = {
     "x-amz-objstore-at": Feature(
         "an earlier time in this operation", (("GET", "object", ""), ("HEAD", "object", ""), ("GET", "bucket", ""))
     ),
+    IF_SETTING: Feature("a condition on the stored value in this operation", _OF_SETTINGS),
     "x-amz-rename-source": Feature("RenameObject"),
     "x-amz-write-offset-bytes": Feature("appending to an object"),
 }

@@ -31,7 +31,7 @@ from objstore.s3.minio_behaviour import stored_target
 from objstore.s3.operations.console import CONSOLE_OPERATIONS
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import S3Target
-from objstore.s3.routes import check_headers, level, operation_of
+from objstore.s3.routes import check_headers, level, operation_of, route_of
 from objstore.s3.settings import S3Settings
 from objstore.s3.website.console import get_host
 
@@ -107,7 +107,10 @@ class SwiftSubresources:
         operation = (lambda call: own(call, with_token)) if own else operation_of(method, target, s3_query)
         environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
         s3_environ = {**environ, "REQUEST_METHOD": method}
-        check_headers(s3_environ)
+        if own:
+            check_headers(s3_environ)
+        else:
+            check_headers(s3_environ, route_of(method, target, s3_query))
         payload = payload_of(s3_environ, None)
         return operation(S3Call(with_token, s3_environ, target, s3_query, None, payload, self._settings, account))
 

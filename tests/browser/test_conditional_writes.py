@@ -1,13 +1,17 @@
 """Another client's change survives even if it arrives between a page's last read and its write."""
 
 import json
+from functools import partial
 
 import pytest
 
 from tests.browser.conftest import KEY
 from tests.browser.test_identities import bucket_policy, iam_of
+from tests.browser.test_object_lock import BYPASS, set_date
+from tests.browser.test_stale_forms import edits, lifecycle
 from tests.support.cluster import until
-from tests.support.iam import policy
+from tests.support.iam import deny, policy
+from tests.support.importing import RETENTION, ok, put_setting
 
 pytestmark = pytest.mark.long
 STALE = "Somebody else has changed this"
@@ -151,3 +155,100 @@ def test_a_replication_target_does_not_admit_a_removed_account_again(operator, c
         assert [each["accounts"] for each in request("")] == [["AUTH_a", "AUTH_c"]]
     finally:
         request("remove", name="raced")
+
+
+def saves_too_late(person, pattern, other, button="Save"):
+    """Lets another client write between the form's last read and its write, which must then be refused."""
+    person.holds(pattern)
+    person.presses(button)
+    with person.before_the_held_request():
+        other()
+    person.sees(STALE)
+
+
+@pytest.fixture
+def locked(owner, s3):
+    name = f"raced-{owner.number}"
+    ok(s3.put(f"/{name}", headers={"x-amz-bucket-object-lock-enabled": "true"}))
+    return name
+
+
+def test_lifecycle_rules_keep_another_clients_rule(owner, s3, locked):
+    put_setting(s3, f"/{locked}?lifecycle", lifecycle(a=1))
+    edits(owner, locked, "lifecycle")
+    owner.types("Expire objects after (days)", "2")
+    saves_too_late(owner, "^POST .*s3=lifecycle", lambda: put_setting(s3, f"/{locked}?lifecycle", lifecycle(a=1, b=5)))
+    owner.presses("Save")
+    owner.sees_no("Lifecycle rules")
+    assert s3.get(f"/{locked}?lifecycle").texts("Rule/Expiration/Days") == ["2", "5"]
+
+
+def test_a_policy_is_not_overwritten(owner, s3, locked):
+    theirs = policy(deny("s3:PutObject", f"arn:aws:s3:::{locked}/*", Principal="*"))
+    edits(owner, locked, "policy")
+    owner.chooses_option("Add an example statement", "Anyone may download")
+    saves_too_late(owner, "^POST .*s3=policy", lambda: put_setting(s3, f"/{locked}?policy", theirs))
+    assert json.loads(s3.get(f"/{locked}?policy").body) == json.loads(theirs)
+
+
+def test_sharing_does_not_make_a_bucket_public_again(owner, ask, cluster, s3, locked):
+    ok(s3.put(f"/{locked}/o", b"x"))
+    ask("POST", f"/{locked}", headers={"X-Container-Read": ".r:*"})
+    edits(owner, locked, "sharing")
+    owner.types("Users with read access", "a:grün")
+    saves_too_late(owner, "^POST ", lambda: ask("POST", f"/{locked}", headers={"X-Container-Read": "a:other"}))
+    assert cluster.raw_request("GET", f"/{locked}/o")[0] == 403
+    owner.presses("Save")
+    owner.sees("Read: a:other, a:grün")
+    owner.presses("Edit sharing")
+    owner.types("Users with read access", "")
+    owner.presses("Save")
+    owner.sees("No users are listed")
+
+
+def test_a_snapshot_schedule_keeps_another_clients_limit(owner, s3, locked):
+    def schedule(count):
+        ok(s3.put(f"/{locked}?snapshot-schedule&every=86400&keep={count}"))
+
+    schedule(2)
+    edits(owner, locked, "snapshots")
+    owner.presses("Edit the schedule")
+    owner.chooses_option("Create a snapshot", "Every week")
+    saves_too_late(owner, "^POST .*snapshot-schedule", lambda: schedule(50))
+    assert s3.get(f"/{locked}?snapshots").texts("Schedule/KeepCount") == ["50"]
+
+
+@pytest.mark.parametrize("change", ["retention", "upload"])
+def test_a_retention_replaces_only_the_one_that_was_shown(owner, s3, locked, change):
+    version = ok(s3.put(f"/{locked}/o", b"x")).headers["x-amz-version-id"]
+    target = f"/{locked}/o?retention&versionId={version}"
+    put_setting(s3, target, RETENTION.format("GOVERNANCE", 2080))
+    owner.goes_to(f"#/in/{locked}")
+    owner.presses("o")
+    owner.presses("Lock the current version")
+    set_date(owner, "2070-05-06T07:08")
+    owner.ticks(BYPASS)
+    if change == "retention":
+        extended = RETENTION.format("GOVERNANCE", 2090)
+        saves_too_late(owner, "^POST .*s3=retention", lambda: put_setting(s3, target, extended))
+        assert b">2090-" in s3.get(target).body
+    else:
+        ok(s3.put(f"/{locked}/o", b"successor"))
+        owner.presses("Save")
+        until(lambda: b">2070-" in s3.get(target).body, "the version has the retention")
+        assert s3.get(f"/{locked}/o?retention").status == 404
+
+
+@pytest.mark.parametrize("action", ["change", "unset"])
+def test_a_cluster_setting_keeps_another_administrators_value(operator, cluster, action):
+    root, name = cluster.directory.root, "swift-constraints.max_meta_count"
+    assert cluster.objstore("config", "set", root, f"{name}=91")[0] == 0
+    try:
+        operator.follows("Configuration")
+        operator.types("Search all settings", name)
+        operator.presses(name if action == "change" else f"Unset {name}")
+        other = partial(cluster.objstore, "config", "set", root, f"{name}=92")
+        saves_too_late(operator, "^POST .*/settings", other, "Apply")
+        assert cluster.objstore("config", "get", root, name)[1] == "92\n"
+    finally:
+        cluster.objstore("config", "unset", root, name)

@@ -9,7 +9,6 @@ from objstore.core.encryption import DEFAULT_KMS_KEY, SSE_KMS, SSE_S3, BucketEnc
 from objstore.s3.protocol.encryption_document import NOT_FOUND, parse_configuration, render_configuration
 
 _KMS = "kms:"
-_SUBRESOURCE = {"encryption": ""}
 
 
 def parse_default(text: str) -> str:
@@ -26,7 +25,7 @@ def parse_default(text: str) -> str:
 
 def read_default(s3: S3Client, bucket: str) -> str:
     """Raises ClientError."""
-    default = _configuration(s3, bucket).default
+    default = _configuration(s3.read(bucket, "encryption", absent=NOT_FOUND)).default
     if default is None:
         return "off"
     return _KMS + (default.key or DEFAULT_KMS_KEY) if default.mode == SSE_KMS else "on"
@@ -36,13 +35,13 @@ def write_default(s3: S3Client, bucket: str, value: str) -> None:
     """Changes the default, and keeps the rest of the configuration. Raises ClientError."""
     named = ObjectEncryption(SSE_KMS, value.removeprefix(_KMS))
     default = {"off": None, "on": ObjectEncryption(SSE_S3)}.get(value, named)
-    configuration = replace(_configuration(s3, bucket), default=default)
-    if default is None and not configuration.blocked:
-        s3.request("DELETE", bucket, _SUBRESOURCE)
-    else:
-        s3.request("PUT", bucket, _SUBRESOURCE, render_configuration(configuration))
+
+    def changed(body: bytes | None) -> bytes | None:
+        configuration = replace(_configuration(body), default=default)
+        return render_configuration(configuration) if default is not None or configuration.blocked else None
+
+    s3.edit(bucket, "encryption", changed, absent=NOT_FOUND)
 
 
-def _configuration(s3: S3Client, bucket: str) -> BucketEncryption:
-    body = s3.read(bucket, "encryption", absent=NOT_FOUND)
+def _configuration(body: bytes | None) -> BucketEncryption:
     return BucketEncryption() if body is None else parse_configuration(body)

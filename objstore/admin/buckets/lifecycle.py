@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from itertools import groupby
 from typing import NamedTuple
@@ -18,7 +18,8 @@ from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.http.status import HTTPStatus
 from objstore.s3.protocol.lifecycle_document import render_rules, rules_of_document
 
-_SUBRESOURCE = {"lifecycle": ""}
+_ABSENT = "NoSuchLifecycleConfiguration"
+_MINIMUM = "x-amz-transition-default-minimum-object-size"
 
 
 class PreviewedRemoval(NamedTuple):
@@ -33,13 +34,20 @@ class PreviewedRemoval(NamedTuple):
 
 def read_rules(s3: S3Client, bucket: str) -> list[LifecycleRule]:
     """Raises ClientError."""
-    body = s3.read(bucket, "lifecycle", absent="NoSuchLifecycleConfiguration")
+    return _rules(s3.read(bucket, "lifecycle", absent=_ABSENT))
+
+
+def edit_rules(s3: S3Client, bucket: str, change: Callable[[Sequence[LifecycleRule]], Sequence[LifecycleRule]]) -> None:
+    """Replaces the rules of a bucket by change(current). Raises ClientError."""
+
+    def changed(body: bytes | None) -> bytes | None:
+        return render_rules(rules) if (rules := change(_rules(body))) else None
+
+    s3.edit(bucket, "lifecycle", changed, absent=_ABSENT, kept=[_MINIMUM])
+
+
+def _rules(body: bytes | None) -> list[LifecycleRule]:
     return [] if body is None else rules_of_document(body, str)
-
-
-def write_rules(s3: S3Client, bucket: str, rules: Sequence[LifecycleRule]) -> None:
-    """Replaces all rules of a bucket. Raises ClientError."""
-    s3.request("PUT" if rules else "DELETE", bucket, _SUBRESOURCE, render_rules(rules) if rules else b"")
 
 
 def preview(s3: S3Client, bucket: str, rules: LifecycleRules, at_s: float) -> Iterator[PreviewedRemoval]:

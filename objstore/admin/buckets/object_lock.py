@@ -12,6 +12,7 @@ from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 
 _default = re.compile(r"(governance|compliance)\s*[:, ]\s*([0-9]{1,9})\s*(d|days?|y|years?)").fullmatch
+_VERSION_ID = "x-amz-version-id"
 
 
 def parse_setting(text: str) -> str:
@@ -57,15 +58,17 @@ def read_lock(s3: S3Client, path: str, version_id: str | None) -> VersionLock:
 
 def write_retention(
     s3: S3Client, path: str, version_id: str | None, retention: Retention | None, *, bypasses: bool
-) -> None:
-    """Sets or removes the retention of a version. Raises ClientError."""
+) -> str | None:
+    """Sets or removes the retention of a version, and returns its id. Raises ClientError."""
     headers = {"x-amz-bypass-governance-retention": "true"} if bypasses else {}
-    s3.request("PUT", path, _query("retention", version_id), documents.render_retention(retention), headers)
+    response = s3.request("PUT", path, _query("retention", version_id), documents.render_retention(retention), headers)
+    return response.headers.get(_VERSION_ID, version_id)
 
 
-def write_hold(s3: S3Client, path: str, version_id: str | None, status: str) -> None:
-    """Raises ClientError."""
-    s3.request("PUT", path, _query("legal-hold", version_id), documents.render_hold(status))
+def write_hold(s3: S3Client, path: str, version_id: str | None, status: str) -> str | None:
+    """Returns the id of the version. Raises ClientError."""
+    response = s3.request("PUT", path, _query("legal-hold", version_id), documents.render_hold(status))
+    return response.headers.get(_VERSION_ID, version_id)
 
 
 def _read(s3: S3Client, path: str, query: dict[str, str]) -> bytes | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import shlex
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
@@ -90,12 +91,12 @@ class _SignedRequests:
     def acl(self) -> Element:
         return response_document(self.s3.read(self.bucket, "acl") or b"", "AccessControlPolicy")
 
-    def change(self, method: str, subresource: str, body: bytes) -> None:
-        self.s3.request(method, self.bucket, {subresource: ""}, body)
+    def change(self, method: str, subresource: str, body: bytes, headers: Mapping[str, str]) -> None:
+        self.s3.request(method, self.bucket, {subresource: ""}, body, headers)
 
     def readers(self, container: str) -> str | None:
         headers = self.s3.account.head(f"/{container}")
         return None if headers is None else headers.get(READ_ACL, "")
 
-    def set_readers(self, container: str, readers: str) -> None:
-        self.s3.account.post(f"/{container}", {READ_ACL: readers})
+    def post(self, container: str, headers: Mapping[str, str]) -> None:
+        self.s3.account.post(f"/{container}", headers)

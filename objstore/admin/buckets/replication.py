@@ -12,13 +12,14 @@ from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.exchange import BytesBody
 from objstore.client.s3 import S3Refused, refusal_of, response_document
 from objstore.core.bucket_replication.rules import ReplicationRule, ReplicationRules
+from objstore.core.unchanged import IF_SETTING, digest_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.s3.protocol.documents import text_in
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.replication_document import render_replication_rules, replication_rules_of
 
 JsonObject = Mapping[str, Any]
-_REFUSALS = (400, 403, 404, 409, 501)
+_REFUSALS = (400, 403, 404, 409, 412, 501)
 _TOO_OLD = "this cluster cannot replicate buckets; upgrade it"
 
 
@@ -29,24 +30,24 @@ class ReplicatedBucket:
     account: Account
     name: str
 
-    def rules(self) -> ReplicationRules:
+    def rules(self) -> tuple[ReplicationRules, str]:
+        """Returns the rules, and their digest for store()."""
         try:
             body = self._request("GET", "replication")
         except S3Refused as error:
             if error.code != "ReplicationConfigurationNotFoundError":
                 raise
-            return ReplicationRules(())
+            return ReplicationRules(()), digest_of(None)
         listed = response_document(self._request("GET", "replication-targets"), "ReplicationTargets")
         try:
-            return replication_rules_of(body, [text_in(each, "Name") or "" for each in listed], str)
+            return replication_rules_of(body, [text_in(each, "Name") or "" for each in listed], str), digest_of(body)
         except S3Error as error:
             raise ClientError(f"the cluster's rules cannot be read by this release: {error.message}") from None
 
-    def store(self, rules: Sequence[ReplicationRule], role: str) -> None:
-        if rules:
-            self._request("PUT", "replication", render_replication_rules(ReplicationRules(rules, role)))
-        else:
-            self._request("DELETE", "replication")
+    def store(self, rules: Sequence[ReplicationRule], role: str, digest: str = "") -> None:
+        """digest: Makes the request fail unless the stored rules are still those that were read."""
+        body = render_replication_rules(ReplicationRules(rules, role)) if rules else b""
+        self._request("PUT" if rules else "DELETE", "replication", body, {IF_SETTING: digest} if digest else None)
 
     def status(self) -> JsonObject:
         return _object(self._request("GET", "replication-status"))
@@ -56,10 +57,14 @@ class ReplicatedBucket:
         body = self._request("PUT", "replication-reset" if repairs else "replication-verify", arn=arn)
         return [each["resetid"] for each in _object(body)["target"]]
 
-    def _request(self, method: str, subresource: str, body: bytes = b"", **more: str) -> bytes:
+    def _request(
+        self, method: str, subresource: str, body: bytes = b"", headers: Mapping[str, str] | None = None, **more: str
+    ) -> bytes:
         query = {"s3": subresource, "method": method, **more}
         verb, content = ("GET", None) if method == "GET" else ("POST", BytesBody(body))
-        response = self.account.session.request(verb, f"/{self.name}", query=query, body=content, also=_REFUSALS)
+        response = self.account.session.request(
+            verb, f"/{self.name}", query=query, headers=headers, body=content, also=_REFUSALS
+        )
         if is_success(response.status):
             return response.body
         if not response.body.startswith(b"<?xml"):

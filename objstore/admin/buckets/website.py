@@ -15,6 +15,7 @@ from objstore.s3.website.configuration import URL_HEADER, WebsiteConfiguration, 
 Website = dict[str, Any] | None
 INDEX = "index.html"
 _SUBRESOURCE = {"website": ""}
+_ABSENT = "NoSuchWebsiteConfiguration"
 
 
 def parse_website(text: str) -> Website:
@@ -48,8 +49,12 @@ def write_website(s3: S3Client, bucket: str, value: Website) -> None:
     """Changes the configuration. New documents keep the existing routing rules. Raises ClientError."""
     if value is None:
         s3.request("DELETE", bucket, _SUBRESOURCE)
-    else:
-        s3.request("PUT", bucket, _SUBRESOURCE, _configuration(value, _current(s3, bucket)[0]).render())
+        return
+
+    def changed(body: bytes | None) -> bytes:
+        return _configuration(value, WebsiteConfiguration.parse(body) if body else None).render()
+
+    s3.edit(bucket, "website", changed, absent=_ABSENT)
 
 
 def describe_website(value: Website) -> str:
@@ -74,7 +79,7 @@ def _current(s3: S3Client, bucket: str) -> tuple[WebsiteConfiguration | None, st
     try:
         response = s3.request("GET", bucket, _SUBRESOURCE)
     except S3Refused as error:
-        if error.code != "NoSuchWebsiteConfiguration":
+        if error.code != _ABSENT:
             raise
         return None, None
     return WebsiteConfiguration.parse(response.body), response.headers.get(URL_HEADER)

@@ -28,7 +28,7 @@ from objstore.admin.reloads import THIS_MACHINE
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S
 from objstore.cluster.configuration.agreement import AGREED
-from objstore.cluster.configuration.document import ClusterConfig
+from objstore.cluster.configuration.document import ClusterConfig, ConfigEntry
 from objstore.cluster.configuration.record import read_record, write_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
@@ -66,12 +66,19 @@ def list_settings(directory: ClusterDirectory, name: str = "", *, is_remote: boo
 
 
 def change_settings(
-    directory: ClusterDirectory, values: Mapping[str, str | None], author: str, *, is_remote: bool = False
+    directory: ClusterDirectory,
+    values: Mapping[str, str | None],
+    author: str,
+    *,
+    is_remote: bool = False,
+    if_versions: Mapping[str, int] | None = None,
 ) -> dict[str, Any]:
     """Sets settings in one version, and unsets those that are None. Returns the `version` and the state of `nodes`.
 
     If stored_format is lowered, or set to the same low value again, the drives follow before the function returns. The
     result then has the number of `lowered` databases.
+
+    if_versions: By full name, the version of the `change` that the caller has seen, or 0 if there was none.
     """
     node = NodeCatalog(directory, IniDraft())
     full = {name: value and value.strip() for text, value in values.items() for name in node.resolve(text)}
@@ -86,6 +93,10 @@ def change_settings(
     lowers = 0 < wanted_format < CHECKSUMS_FORMAT and wanted_format <= load_cluster(directory.etc).stored_format
 
     def changes(config: ClusterConfig) -> Mapping[str, str | None]:
+        for name, seen in (if_versions or {}).items():
+            entry = _change_of(name, config)
+            if name in full and (entry.version if entry else 0) != seen and config.value(name) != full[name]:
+                raise SettingRefused(f"Somebody else has changed this setting meanwhile, so nothing was saved: {name}")
         if all(value is None and name not in config.entries for name, value in full.items()):
             raise SettingRefused(f"{', '.join(values)}: the cluster's configuration has no such value")
         NodeFiles(directory).check(full)
@@ -266,12 +277,16 @@ def _meaning(name: str, text: str) -> str:
         return text
 
 
+def _change_of(name: str, config: ClusterConfig) -> ConfigEntry | None:
+    entry = config.entries.get(name)
+    return entry if entry and entry.value is not None and not is_credential(name) else None
+
+
 def _row(name: str, node: NodeCatalog, config: ClusterConfig) -> dict[str, Any]:
-    definition, entry = catalog.field_of(name), config.entries.get(name)
+    definition, entry = catalog.field_of(name), _change_of(name, config)
     assert definition is not None, "the name was resolved"
     found, default = [node.value(each.place) for each in node.places(name)], _default(name, node)
     values = list(dict.fromkeys(default if value is None else value for value in found or [config.value(name)]))
-    entry = entry if entry and entry.value is not None and not is_credential(name) else None
     is_hidden = any(catalog.is_hidden(name, value) for value in values)
     is_stored = entry is not None and values == [entry.value]
     return {

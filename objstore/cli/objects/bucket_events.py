@@ -114,11 +114,19 @@ def _read_rules(s3: S3Client, bucket: str) -> list[NotificationRule]:
     return notification_rules_of(s3.read(bucket, "notification") or b"", str)
 
 
-def _write_rules(s3: S3Client, bucket: str, rules: Sequence[NotificationRule]) -> None:
-    s3.request("PUT", bucket, {"notification": ""}, render_notification_rules(rules))
+def _edit_rules(
+    s3: S3Client, bucket: str, change: Callable[[Sequence[NotificationRule]], Sequence[NotificationRule]]
+) -> None:
+    s3.edit(
+        bucket, "notification", lambda body: render_notification_rules(change(notification_rules_of(body or b"", str)))
+    )
 
 
-_RULES = RuleActions("events", _read_rules, _write_rules, _show)
+def _clear_rules(s3: S3Client, bucket: str) -> None:
+    s3.request("PUT", bucket, {"notification": ""}, render_notification_rules([]))
+
+
+_RULES = RuleActions("events", _edit_rules, _clear_rules, _show)
 _ACTIONS: dict[str, Callable[[S3Client, argparse.Namespace, Terminal], int]] = {
     "show": _show,
     "set": _set,

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict
 from datetime import UTC, date, datetime
 
-from objstore.admin.buckets.lifecycle import preview, read_rules, write_rules
+from objstore.admin.buckets.lifecycle import edit_rules, preview, read_rules
 from objstore.admin.buckets.trash import describe_days, read_days
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.bucket_rules import RuleActions, check_options
@@ -214,7 +214,7 @@ def _phrases(*pairs: tuple[str, object]) -> list[str]:
     return [text.format(value) for text, value in pairs if value is not None]
 
 
-_RULES = RuleActions("lifecycle", read_rules, write_rules, _show)
+_RULES = RuleActions("lifecycle", edit_rules, lambda s3, bucket: s3.request("DELETE", bucket, {"lifecycle": ""}), _show)
 _ACTIONS: dict[str, Callable[[S3Client, argparse.Namespace, Terminal], int]] = {
     "show": _show,
     "set": _set,

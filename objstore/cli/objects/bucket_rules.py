@@ -25,27 +25,35 @@ class RuleActions(Generic[Rule]):
     """The actions that change one kind of rules. Each shows the rules afterwards, and returns the exit code.
 
     command: The word after `objstore bucket`.
+    clear: Removes all rules without reading them, since they may be unreadable.
     """
 
     command: str
-    read: Callable[[S3Client, str], Sequence[Rule]]
-    write: Callable[[S3Client, str, Sequence[Rule]], None]
+    edit: Callable[[S3Client, str, Callable[[Sequence[Rule]], Sequence[Rule]]], None]
+    clear: Callable[[S3Client, str], object]
     show: Callable[[S3Client, argparse.Namespace, Terminal], int]
 
     def put(self, rule: Rule, s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
         """Adds a rule, or replaces the one with the same id."""
-        by_id = {each.id: each for each in (*self.read(s3, arguments.bucket), rule)}
-        self.write(s3, arguments.bucket, list(by_id.values()))
+        self.edit(s3, arguments.bucket, lambda rules: list({each.id: each for each in (*rules, rule)}.values()))
         return self.show(s3, arguments, terminal)
 
     def remove(self, s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
         """Removes the rule that --id names, or all rules."""
-        rules = [] if arguments.all else self.read(s3, arguments.bucket)
-        kept = [rule for rule in rules if rule.id != arguments.id]
-        if not arguments.all and len(kept) == len(rules):
-            advice = f"see: objstore bucket {self.command} show {arguments.bucket}"
-            raise CommandError(printable(f"there is no rule {arguments.id!r}; {advice}"), code=FAILED)
-        self.write(s3, arguments.bucket, kept)
+        has_found = False
+
+        def kept(rules: Sequence[Rule]) -> Sequence[Rule]:
+            nonlocal has_found  # A repeated attempt may follow one that succeeded without a response.
+            has_found |= any(rule.id == arguments.id for rule in rules)
+            if not has_found:
+                advice = f"see: objstore bucket {self.command} show {arguments.bucket}"
+                raise CommandError(printable(f"there is no rule {arguments.id!r}; {advice}"), code=FAILED)
+            return [rule for rule in rules if rule.id != arguments.id]
+
+        if arguments.all:
+            self.clear(s3, arguments.bucket)
+        else:
+            self.edit(s3, arguments.bucket, kept)
         return self.show(s3, arguments, terminal)
 
 

@@ -11,8 +11,10 @@ from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import not_found_message, place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
+from objstore.client.exchange import BytesBody
 from objstore.client.location import RemoteLocation
-from objstore.client.transfer.object_info import user_headers
+from objstore.client.s3 import refusal_in
+from objstore.http.status import HTTPStatus, is_success
 from objstore.wire.expiry_queue import MAX_DELETE_AT
 
 EXAMPLE = """\
@@ -25,7 +27,7 @@ The object's other metadata is preserved.
 Exit codes: 0 success; 1 failure.
 """
 _NEVER = "never"
-_DELETE_AT = "x-delete-at"
+_REFUSALS = (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -45,12 +47,16 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _expire(account: Account, where: RemoteLocation, at_s: int | None, terminal: Terminal) -> int:
-    headers = account.head(where.path)
-    if headers is None:
+    # The proxy keeps the other metadata. A POST of the object would replace it by what this command had read.
+    query = {"s3": "objectExpiry", "method": "PUT", "key": where.name}
+    body = BytesBody(b"0" if at_s is None else b"@%d" % at_s)
+    response = account.session.request("POST", f"/{where.container}", query=query, body=body, also=_REFUSALS)
+    if response.status == HTTPStatus.NOT_FOUND:
         raise CommandError(not_found_message(where), code=FAILED)
-    # A POST replaces all metadata, so the existing headers are sent again.
-    kept = {name: value for name, value in user_headers(headers).items() if name != _DELETE_AT}
-    account.post(where.path, kept if at_s is None else {**kept, _DELETE_AT: str(at_s)})
+    if not is_success(response.status):
+        raise refusal_in(str(where), response)
+    if b"<ObjectExpiry" not in response.body:
+        raise CommandError("this cluster has no S3 filter; send X-Delete-At with a Swift client", code=FAILED)
     when = "does not expire" if at_s is None else f"expires at {datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M} UTC"
     terminal.note(expires=at_s)
     terminal.say(printable(f"{where} {when}"))

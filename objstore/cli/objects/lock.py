@@ -62,10 +62,11 @@ def _lock(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> in
     if retention is not None and retention.mode == COMPLIANCE and terminal.is_interactive and not arguments.yes:
         if not terminal.confirm(printable(f"{path} cannot be deleted by any user before {retention.until}; continue?")):
             raise CommandError("nothing was changed", code=FAILED)
+    # The first write selects the version, so that a concurrent upload gets no part of the change.
     if retention is not None or arguments.clear:
-        object_lock.write_retention(s3, path, version_id, retention, bypasses=arguments.bypass)
+        version_id = object_lock.write_retention(s3, path, version_id, retention, bypasses=arguments.bypass)
     if arguments.hold:
-        object_lock.write_hold(s3, path, version_id, ON if arguments.hold == "on" else OFF)
+        version_id = object_lock.write_hold(s3, path, version_id, ON if arguments.hold == "on" else OFF)
     lock = object_lock.read_lock(s3, path, version_id)
     mode, until = (lock.retention.mode.lower(), lock.retention.until) if lock.retention else (None, None)
     if arguments.json:

@@ -21,6 +21,8 @@ from objstore.client.location import RemoteLocation, segments_container
 from objstore.core.account_names import short_account
 from objstore.core.bucket_naming import HEADER as NAMING_HEADER
 from objstore.core.bucket_naming import Naming
+from objstore.core.unchanged import IF_ACLS, digest_of
+from objstore.http.status import HTTPStatus
 
 EXAMPLE = """\
 example:
@@ -174,11 +176,16 @@ def _apply(
     """
     naming = ""
     for attempt in range(_TRIES):
-        before = ContainerAclEntries.of(_headers(account, container))
+        found = _headers(account, container)
+        before = ContainerAclEntries.of(found)
         wanted = change(before)
         if wanted == before and not (always_posts and attempt == 0):
             return naming
-        naming = account.post(f"/{container}", wanted.headers()).headers.get(NAMING_HEADER, "")
+        headers = wanted.headers() | {header: digest_of(found.get(name)) for name, header in IF_ACLS.items()}
+        stale = (HTTPStatus.PRECONDITION_FAILED,)
+        naming = account.session.request("POST", f"/{container}", headers=headers, also=stale).headers.get(
+            NAMING_HEADER, ""
+        )
     if change(ContainerAclEntries.of(_headers(account, container))) != ContainerAclEntries.of(
         _headers(account, container)
     ):

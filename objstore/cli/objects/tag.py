@@ -49,11 +49,11 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _tag(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     where: RemoteLocation = arguments.place
-    before = account.tags(where.container, where.name)
-    kept = {key: value for key, value in before.items() if key not in arguments.remove}
-    tags: Mapping[str, str] = kept | dict(arguments.tags)
-    if tags != before:
-        tags = account.replace_tags(where.container, where.name, tags)
+
+    def changed(current: Mapping[str, str]) -> Mapping[str, str]:
+        return {key: value for key, value in current.items() if key not in arguments.remove} | dict(arguments.tags)
+
+    tags = account.change_tags(where.container, where.name, changed)
     if arguments.json:
         terminal.say(json.dumps(tags))
         return OK

@@ -115,6 +115,7 @@ def _key(account: Account, where: RemoteLocation, terminal: Terminal, *, makes: 
             )
         if not terminal.confirm("the account has no temporary URL key; create one?"):
             raise CommandError("a link cannot be signed without a key", code=FAILED)
+        return _key(account, where, terminal, makes=True)  # Another client may have created one during the prompt.
     key = random_key(_KEY_BYTES)
     account.post("", {_KEY: key})
     return key

@@ -88,7 +88,7 @@ def _tag(text: str) -> tuple[str, str]:
 
 
 def _add(bucket: ReplicatedBucket, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    former, tags = bucket.rules(), tuple(arguments.tag or ())
+    (former, digest), tags = bucket.rules(), tuple(arguments.tag or ())
     rule = ReplicationRule(
         "",
         *_destination(bucket, arguments, terminal),
@@ -110,7 +110,7 @@ def _add(bucket: ReplicatedBucket, arguments: argparse.Namespace, terminal: Term
     above_all = max((each.priority or 0 for each in former.rules), default=0) + 1
     priority = ids[rule_id].priority if rule_id in ids else None
     priority = next(each for each in (arguments.priority, priority, above_all) if each is not None)
-    bucket.store(list((ids | {rule_id: replace(rule, id=rule_id, priority=priority)}).values()), former.role)
+    bucket.store(list((ids | {rule_id: replace(rule, id=rule_id, priority=priority)}).values()), former.role, digest)
     return _list(bucket, arguments, terminal)
 
 
@@ -131,7 +131,7 @@ def _destination(bucket: ReplicatedBucket, arguments: argparse.Namespace, termin
 
 
 def _list(bucket: ReplicatedBucket, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    rules = bucket.rules().rules
+    rules = bucket.rules()[0].rules
     if arguments.json:
         hidden = ("form", "since_s", "is_site")
         terminal.say(json.dumps([{k: v for k, v in asdict(rule).items() if k not in hidden} for rule in rules]))
@@ -145,11 +145,11 @@ def _remove(bucket: ReplicatedBucket, arguments: argparse.Namespace, terminal: T
     if arguments.all:
         bucket.store([], "")
     else:
-        former = bucket.rules()
+        former, digest = bucket.rules()
         if all(rule.id != arguments.id for rule in former.rules):
             advice = f"see: objstore replicate list {bucket.name}"
             raise CommandError(printable(f"there is no rule {arguments.id!r}; {advice}"), code=FAILED)
-        bucket.store([rule for rule in former.rules if rule.id != arguments.id], former.role)
+        bucket.store([rule for rule in former.rules if rule.id != arguments.id], former.role, digest)
     return _list(bucket, arguments, terminal)
 
 

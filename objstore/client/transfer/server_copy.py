@@ -6,6 +6,7 @@ the pieces are valid parts, and otherwise has segments of its own. Pieces from a
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Mapping
 from urllib.parse import urlencode
@@ -117,7 +118,10 @@ class ServerCopier:
             existing = upload.stored_parts()
             upload.complete(self._workers.pieces(range(1, len(pieces) + 1), one))
         if not SWIFT_ONLY.isdisjoint(found):
-            self._account.post(to.path, user_headers(found))
+            # An object that has replaced the copy must not get its expiry.
+            etag = hashlib.md5("".join(piece.etag for piece in pieces).encode(), usedforsecurity=False).hexdigest()
+            headers, replaced = user_headers(found) | {"if-match": f'"{etag}"'}, (HTTPStatus.PRECONDITION_FAILED,)
+            self._account.session.request("POST", to.path, headers=headers, also=replaced)
 
     def _tagging(self, source: RemoteLocation, version_id: str) -> dict[str, str]:
         """Returns the header that gives a copy the tags of its source, as far as the user may read them."""

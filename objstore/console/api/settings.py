@@ -27,7 +27,9 @@ def change(asked: AdminRequest) -> Mapping[str, Any]:
     }
     if not values:
         raise BadFields("values: expected at least one setting")
-    return settings.change_settings(asked.directory, values, asked.author, is_remote=True)
+    seen = asked.fields().object("if_versions") if "if_versions" in asked.fields() else None
+    versions = None if seen is None else {name: seen.number(name) for name in seen.names(_NAMES_MAX)}
+    return settings.change_settings(asked.directory, values, asked.author, is_remote=True, if_versions=versions)
 
 
 def add_key(asked: AdminRequest) -> Mapping[str, Any]:

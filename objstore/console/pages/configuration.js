@@ -123,7 +123,7 @@ export function configurationView(administration) {
                     await redraw();
                     throw staleError();
                 }
-                await send(say, "settings", { values: Object.fromEntries(parts.map(({ name }) => [name, input.value])) });
+                await store(say, parts, input.value);
             },
         });
     }
@@ -142,7 +142,24 @@ export function configurationView(administration) {
             title: "Unset this setting?",
             content: [element("p", {}, nameOf(title, "whole")), element("p", {}, "Each node returns to the value that it had before."), command.node],
             action: "Apply",
-            run: (say) => send(say, "settings", { values: Object.fromEntries(parts.map(({ name }) => [name, null])) }),
+            run: (say) => store(say, parts, null),
+        });
+    }
+
+    /**
+     * Sets or unsets settings, unless they have changed since the page loaded them.
+     *
+     * @param {(text: string) => void} say
+     * @param {Setting[]} parts
+     * @param {string | null} value
+     */
+    async function store(say, parts, value) {
+        const values = Object.fromEntries(parts.map(({ name }) => [name, value]));
+        const versions = Object.fromEntries(parts.map(({ name, change }) => [name, change?.version ?? 0]));
+        await send(say, "settings", { values, if_versions: versions }).catch(async (error) => {
+            listing = null;
+            await redraw().catch(() => {}); // The form shows the first error.
+            throw error;
         });
     }
 

@@ -162,7 +162,7 @@ function openExpiry(account, container, name) {
         whyDisabled: () => (command.update(), ""),
         async run() {
             if (!(await s3Request(account, "PUT", container, "objectExpiry", { key: name, body: when.value })).xml) {
-                throw new Error("This proxy has no S3 filter. Use the command.");
+                throw new Error("This proxy has no S3 filter. Send X-Delete-At with a Swift client.");
             }
         },
     });

@@ -8,7 +8,7 @@ import { orIfForbidden } from "./requests.js";
 import { orIfAbsent, s3Request, tag } from "./s3.js";
 import { checkField, choiceField, textIn } from "./settings/fields.js";
 import { COMPLIANCE, GOVERNANCE, MODES, complianceConfirmation } from "./settings/object_lock.js";
-import { checkUnchanged } from "./stale.js";
+import { checkUnchanged, settingWriter } from "./stale.js";
 import { dateText } from "./text.js";
 
 /** @typedef {import("./account.js").Account} Account */
@@ -95,10 +95,11 @@ export async function openLock(account, bucket, version, changed) {
             const date = end();
             if (changesRetention()) {
                 // The user's consent to a bypass applies only to the retention that the form shows.
+                const write = await settingWriter(account, bucket, "retention", target);
                 const current = await lockOf(account, bucket, version);
                 checkUnchanged([lock.mode, lock.until], [current.mode, current.until]);
                 const body = tag("Retention", date ? tag("Mode", mode.value()) + tag("RetainUntilDate", date.toISOString()) : "");
-                await s3Request(account, "PUT", bucket, "retention", { ...target, body, headers: bypass.isOn() ? BYPASS : {} });
+                await write({ body, headers: bypass.isOn() ? BYPASS : {} });
                 lock = { ...(await lockOf(account, bucket, version)), isHeld: lock.isHeld }; // For another attempt, if the hold fails.
                 changed();
             }

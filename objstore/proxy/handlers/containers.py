@@ -15,6 +15,7 @@ from objstore.core.errors import BadRequest, Damaged
 from objstore.core.http.headers import environ_key, title
 from objstore.core.names import RESERVED, ClientPath, quoted, text_of, wsgi_of
 from objstore.core.policy import Policy
+from objstore.core.unchanged import CHANGED, IF_ACLS, digest_of
 from objstore.core.uploads import bucket_of
 from objstore.core.usage import CREATOR_SYSMETA
 from objstore.http.status import HTTPStatus, is_success
@@ -183,12 +184,26 @@ class ContainerHandlers:
             return refused
         self._replace_s3_acl(request.environ, account, container)
         headers = self._checked_headers(request)
-        missing = self._missing_account(request.environ, account)
-        if missing is not None:
-            return missing
+        refused = self._missing_account(request.environ, account) or self._stale_refusal(request, account, container)
+        if refused is not None:
+            return refused
         if self._services.settings.is_strong:
             return self._post_strong(request, account, container, headers)
         return self._write(request, account, container, headers)
+
+    def _stale_refusal(self, request: Request, account: str, container: str) -> Response | None:
+        """Refuses a POST if an ACL is no longer the one that its client has read. Only an owner can read them."""
+        expected = {name: digest for name, header in IF_ACLS.items() if (digest := request.header(header))}
+        if not (expected and is_owner(request)):
+            return None
+        info = self._infos.container(request.environ, account, container, fresh=True)
+        if not info.exists:
+            return failure(info.status if info.status == HTTPStatus.NOT_FOUND else HTTPStatus.SERVICE_UNAVAILABLE)
+        shown = {"x-container-read": info.read_acl or "", "x-container-write": info.write_acl or ""}
+        show_grantees(request.environ, shown)
+        if all(digest_of(shown.get(name, "").encode("latin-1")) == digest for name, digest in expected.items()):
+            return None
+        return plain(HTTPStatus.PRECONDITION_FAILED, CHANGED)
 
     def _post_strong(self, request: Request, account: str, container: str, headers: Headers) -> Response:
         """Handles a POST under strong consistency. Returns 404 only if no replica can have stored the POST.

@@ -6,7 +6,7 @@ Without the first flag, authorization does not look for an object ACL when the c
 
 from __future__ import annotations
 
-from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS
+from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS, OWNERS_LISTED
 from objstore.authz.request_parser import visible_container
 from objstore.core.http.headers import environ_key, title
 from objstore.core.info import ContainerInfo
@@ -55,7 +55,7 @@ def set_flag(
     headers = [
         ("Host", "localhost"),
         ("X-Timestamp", services.clock.now().internal),
-        (title(f"x-container-sysmeta-{flag}"), "true"),
+        (title(f"x-container-sysmeta-{flag}"), OWNERS_LISTED if flag == OBJECT_ACLS else "true"),
         *services.lessee_headers,
         *trace_headers(environ),
         ("Content-Length", "0"),

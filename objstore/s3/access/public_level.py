@@ -8,6 +8,7 @@ ACL entries for particular users are kept. Every step is an ordinary request wit
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from typing import Any, Protocol
 from xml.etree.ElementTree import Element
 
@@ -15,6 +16,7 @@ from objstore.authz.policy.document import stored_policy
 from objstore.authz.swift_acl import LISTINGS, REFERRER
 from objstore.client.account import PUBLIC_READ_STATEMENT
 from objstore.client.location import segments_container
+from objstore.core.unchanged import IF_ACLS, IF_SETTING, digest_of
 from objstore.s3.protocol.documents import Content, document, text_in
 
 SETTABLE_LEVELS = ("no", "read", "list")
@@ -32,23 +34,24 @@ class AccessRequests(Protocol):
     def acl(self) -> Element:
         """Returns the bucket's AccessControlPolicy document."""
 
-    def change(self, method: str, subresource: str, body: bytes) -> None:
+    def change(self, method: str, subresource: str, body: bytes, headers: Mapping[str, str]) -> None:
         """Sends an S3 PUT or DELETE for a subresource of the bucket."""
 
     def readers(self, container: str) -> str | None:
         """Returns the X-Container-Read of a container in the same account, or None if it does not exist."""
 
-    def set_readers(self, container: str, readers: str) -> None: ...
+    def post(self, container: str, headers: Mapping[str, str]) -> None:
+        """Sets headers of a container in the same account."""
 
 
 def set_level(requests: AccessRequests, bucket: str, level: str) -> None:
     """Makes one of SETTABLE_LEVELS the only access that everyone has. ACLs of single objects are not changed."""
-    policy = editable_policy(requests.policy())
+    policy = editable_policy(stored := requests.policy())
     kept = [each for each in policy["Statement"] if not is_public_statement(each, bucket)]
     statements = kept + _statements(bucket, level)
     if statements != policy["Statement"]:
         body = json.dumps({**policy, "Statement": statements}).encode() if statements else b""
-        requests.change("PUT" if statements else "DELETE", "policy", body)
+        requests.change("PUT" if statements else "DELETE", "policy", body, {IF_SETTING: digest_of(stored)})
     _remove_referrers(requests, bucket)
     _remove_group_grants(requests)
     # Earlier releases opened this container too, with the segments of deleted objects. A manifest needs no such access.
@@ -83,7 +86,7 @@ def _remove_referrers(requests: AccessRequests, container: str) -> None:
     entries = [entry for entry in readers.split(",") if entry]
     wanted = [entry for entry in entries if not entry.startswith(REFERRER) and entry != LISTINGS]
     if wanted != entries:
-        requests.set_readers(container, ",".join(wanted))
+        requests.post(container, {READ_ACL: ",".join(wanted), IF_ACLS[READ_ACL]: digest_of(readers)})
 
 
 def _remove_group_grants(requests: AccessRequests) -> None:
@@ -97,4 +100,6 @@ def _remove_group_grants(requests: AccessRequests) -> None:
     ]
     if len(kept) < len(grants):
         owner = [("ID", text_in(acl, "Owner/ID") or "")]
-        requests.change("PUT", "acl", document("AccessControlPolicy", [("Owner", owner), ("AccessControlList", kept)]))
+        requests.change(
+            "PUT", "acl", document("AccessControlPolicy", [("Owner", owner), ("AccessControlList", kept)]), {}
+        )

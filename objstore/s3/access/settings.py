@@ -11,6 +11,7 @@ from objstore.core.info import ContainerInfo
 from objstore.core.long_values import PIECES_MAX, split_long_value
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.setting_conditions import check_unchanged
 
 _PREFIX = "x-container-sysmeta-"
 
@@ -34,6 +35,7 @@ def store(call: S3Call, values: Mapping[str, str], headers: Mapping[str, str] | 
     values: System metadata by lower-case name. An empty value removes the item.
     headers: Further headers to set on the container.
     """
+    check_unchanged(call)
     named = {f"{_PREFIX}{name}": value for name, value in values.items()}
     response = call.subrequest("POST", headers={**named, **(headers or {})}, is_authorized=True)
     if not response.is_success:

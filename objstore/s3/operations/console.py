@@ -4,14 +4,14 @@ PUT ?s3=publicLevel               The body is no, read or list, as for `objstore
 GET ?s3=objectEncryption&key=K    The object's encryption, which HeadObject hides without a customer's key.
 GET ?s3=objectStorageClass&key=K  The object's storage class, which the Swift API does not show.
 DELETE ?s3=objectVersion&key=K    DeleteObject for the version in versionId. It can bypass governance retention.
-PUT ?s3=objectExpiry&key=K        The body is the seconds until the object expires, or 0 for never.
+PUT ?s3=objectExpiry&key=K        The body is the seconds until the object expires, @ and a Unix time, or 0 for never.
 PUT ?s3=bucket                    CreateBucket, unless the bucket exists. X-Storage-Policy selects its policy.
 PUT ?s3=removalCheck              Reports whether a recursive deletion would be refused (removal_check.py).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from xml.etree.ElementTree import Element
 
@@ -35,6 +35,7 @@ from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import Content, document, parsed
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import check_new_bucket
+from objstore.s3.setting_conditions import conditional
 
 _WORD_BYTES_MAX = 64
 _OF_ACCESS = {**policies.OPERATIONS, **acls.OPERATIONS}
@@ -67,11 +68,13 @@ def delete_version(call: S3Call, app: WSGIApp) -> Response:
 def put_expiry(call: S3Call, app: WSGIApp) -> Response:
     """Sets or clears an expiry and keeps the other metadata, also of a concurrent upload. Raises S3Error."""
     _record_as(call, "PutObjectExpiry")
-    seconds = call.body(_WORD_BYTES_MAX)
-    if not seconds.isdigit():
-        raise S3Error("InvalidArgument", "The body must be a number of seconds.")
+    text = call.body(_WORD_BYTES_MAX)
+    if not (seconds := text.removeprefix(b"@")).isdigit():
+        raise S3Error("InvalidArgument", "The body must be a number of seconds, or @ and a Unix time.")
     del call.environ[keys.S3_REQUEST]  # This is the Swift API's POST, whose expiry needs the permission to delete.
-    wanted = {"x-delete-at": None, "x-delete-after": seconds.decode() if int(seconds) else None}
+    wanted: dict[str, str | None] = {"x-delete-at": None}
+    if text != seconds or int(seconds):
+        wanted["x-delete-after" if text == seconds else "x-delete-at"] = seconds.decode()
     response = change_object(call, head_object(call), lambda _: wanted)
     if not response.is_success:
         raise call.failure(response)
@@ -129,21 +132,23 @@ class _TokenRequests:
     def acl(self) -> Element:
         return parsed(self._s3("GET", "acl"), "AccessControlPolicy")
 
-    def change(self, method: str, subresource: str, body: bytes) -> None:
-        self._s3(method, subresource, body)
+    def change(self, method: str, subresource: str, body: bytes, headers: Mapping[str, str]) -> None:
+        self._s3(method, subresource, body, headers)
 
     def readers(self, container: str) -> str | None:
         response = self._swift("HEAD", container, {})
         return text_of(response.headers.get(READ_ACL, "")) if response.is_success else None
 
-    def set_readers(self, container: str, readers: str) -> None:
-        self._swift("POST", container, {READ_ACL: wsgi_of(readers)})
+    def post(self, container: str, headers: Mapping[str, str]) -> None:
+        self._swift("POST", container, {name: wsgi_of(value) for name, value in headers.items()})
 
-    def _s3(self, method: str, subresource: str, body: bytes = b"") -> bytes:
+    def _s3(self, method: str, subresource: str, body: bytes = b"", headers: Mapping[str, str] | None = None) -> bytes:
         outer = self.call
-        environ = child_environ(outer.environ, method, outer.environ["PATH_INFO"], source=SOURCE, body=body)
+        environ = child_environ(
+            outer.environ, method, outer.environ["PATH_INFO"], source=SOURCE, body=body, headers=headers or {}
+        )
         inner = S3Call(self.app, environ, outer.target, {subresource: ""}, None, None, outer.settings, outer.account)
-        found = _OF_ACCESS[method, "bucket", subresource](inner).body
+        found = conditional(*(_OF_ACCESS[each, "bucket", subresource] for each in (method, "GET")))(inner).body
         assert isinstance(found, bytes)
         return found
 

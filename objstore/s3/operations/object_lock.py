@@ -21,6 +21,7 @@ from objstore.core.object_lock import (
     lock_of,
 )
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info, store
 from objstore.s3.actions import amend
@@ -29,6 +30,7 @@ from objstore.s3.object_changes import head_object
 from objstore.s3.protocol import lock_documents as documents
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 from objstore.s3.protocol.metadata import repeated_headers
+from objstore.s3.setting_conditions import condition_of
 
 _XML = {"content-type": "application/xml"}
 _NOT_ENABLED = "The bucket has no object lock configuration. Enable object lock for the bucket first."
@@ -127,9 +129,10 @@ def _change(call: S3Call, change: LockChange) -> Response:
     amend(call.environ, documents.lock_values(VersionLock(change.retention, change.hold), time.time()))
     headers = _head_version(call)
     version_id, kept = headers.get(VERSION_ID, "null"), repeated_headers(headers)
-    response = call.subrequest(
-        "POST", key=call.key, query=query_of_version(version_id), headers=kept, facts={LOCK_CHANGE: change}
-    )
+    facts: dict[str, object] = {LOCK_CHANGE: change}
+    if (condition := condition_of(call)) is not None:
+        facts[CONDITION] = condition.refusal
+    response = call.subrequest("POST", key=call.key, query=query_of_version(version_id), headers=kept, facts=facts)
     if not response.is_success:
         raise call.failure(response)
     response.discard()

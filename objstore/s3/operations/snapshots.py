@@ -22,6 +22,7 @@ from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.times import document_time
+from objstore.s3.setting_conditions import check_unchanged
 
 _T = TypeVar("_T")
 
@@ -111,6 +112,7 @@ def in_object_layer(
 
 def _change(call: S3Call, change: Callable[[BucketSnapshots], object]) -> None:
     authorized_info(call)
+    check_unchanged(call)
     in_object_layer(
         call,
         call.account,

@@ -218,7 +218,7 @@ def test_whoever_may_not_write_cannot_have_the_servers_look_for_acls_of_objects(
     assert site.s3(ALT, "PUT", f"/{name}/o", b"x", x_amz_acl="public-read").status == 403
     assert mark not in nodes.proxy().head(f"/v1/AUTH_main/{name}").headers
     assert site.s3(MAIN, "PUT", f"/{name}/o", b"x", x_amz_acl="public-read").status == 200
-    assert nodes.proxy().head(f"/v1/AUTH_main/{name}").headers[mark] == "true"
+    assert nodes.proxy().head(f"/v1/AUTH_main/{name}").headers[mark] == "owners-listed"
 
 
 # Owners of objects in other people's buckets

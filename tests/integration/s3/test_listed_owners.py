@@ -85,3 +85,17 @@ def test_a_delete_marker_belongs_to_whoever_would_own_an_object_in_its_place(nod
     assert listed(site, name, "?versions") == OWNERS | {"many": "alt", "one": "alt", "own": "main"}
     rows = json.loads(site.swift(MAIN, "GET", f"/{name}", query="versions&format=json&prefix=o").body)
     assert [row["hash"] for row in rows] == [md5().hexdigest()] * 2
+
+
+def test_a_row_of_an_earlier_release_gets_no_wrong_owner(nodes, monkeypatch):
+    site = Site(nodes.proxy())
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr("objstore.s3.operations.objects.list_owner", lambda *_: None)
+        name = shared_bucket(site, False)
+    flag = {"x-container-sysmeta-objstore-object-acls": "true"}
+    assert nodes.proxy().post(f"/v1/AUTH_main/{name}", headers=flag).status == 204
+    site = Site(nodes.proxy())
+    assert site.s3(MAIN, "DELETE", f"/{name}?policy").status == 204
+    assert site.s3(MAIN, "DELETE", f"/{name}?ownershipControls").status == 204
+    for query in ("", "?list-type=2&fetch-owner=true", "?versions"):
+        assert listed(site, name, query) == OWNERS | dict.fromkeys(["alt-put", "alt-class", "copy", "put"])

@@ -4,6 +4,7 @@ import { aws } from "../commands.js";
 import { commandText, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, orIfAbsent, s3Request, tag } from "../s3.js";
+import { settingWriter } from "../stale.js";
 import { countText } from "../text.js";
 import { checkField, ruleBox, ruleList, textField, textIn } from "./fields.js";
 
@@ -31,8 +32,9 @@ export async function edit(account, bucket, saved) {
         action: "Save",
         whyDisabled: () => unlessChanged(rules.xml() !== before) || (rules.forms().map((rule) => rule.problem()).find(Boolean) ?? ""),
         async run() {
+            const write = await settingWriter(account, bucket, "cors");
             const merged = rules.merged(await storedRules(account, bucket));
-            await (merged ? s3Request(account, "PUT", bucket, "cors", { body: tag("CORSConfiguration", merged) }) : s3Request(account, "DELETE", bucket, "cors"));
+            await write({ body: merged && tag("CORSConfiguration", merged) });
             saved();
         },
     });

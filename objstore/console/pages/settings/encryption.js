@@ -4,7 +4,7 @@ import { objstore } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
-import { checkUnchanged } from "../stale.js";
+import { checkUnchanged, settingWriter } from "../stale.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
 /** @typedef {{mode: string, key: string}} Encryption mode is "" or S3's name of the algorithm */
@@ -74,6 +74,7 @@ export async function edit(account, bucket, changed) {
             return unlessChanged(isChanged());
         },
         async run() {
+            const write = await settingWriter(account, bucket, "encryption");
             const stored = await storedConfiguration(account, bucket);
             checkUnchanged(before, encryptionIn(stored));
             // The form does not show the rest of the rule, such as a block on SSE-C, which must be kept.
@@ -81,7 +82,7 @@ export async function edit(account, bucket, changed) {
             const applied = mode.value && tag(DEFAULT, tag("SSEAlgorithm", mode.value) + (key() && tag("KMSMasterKeyID", escaped(key()))));
             const body = tag("ServerSideEncryptionConfiguration", tag("Rule", applied + others.map(serialized).join("")));
             const isNeeded = applied || stored?.querySelector("BlockedEncryptionTypes");
-            await (isNeeded ? s3Request(account, "PUT", bucket, "encryption", { body }) : s3Request(account, "DELETE", bucket, "encryption"));
+            await write({ body: isNeeded ? body : "" });
             changed();
             if (!applied && encryptionIn(await storedConfiguration(account, bucket)).mode) {
                 throw new Error("The default was removed, but this cluster encrypts every object.");

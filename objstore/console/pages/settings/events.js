@@ -4,6 +4,7 @@ import { aws } from "../commands.js";
 import { commandNote, commandText, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, s3Request, tag } from "../s3.js";
+import { settingWriter } from "../stale.js";
 import { countText } from "../text.js";
 import { checkField, choiceField, ruleBox, ruleList, textField, textIn } from "./fields.js";
 
@@ -47,8 +48,9 @@ export async function edit(account, bucket, saved) {
             if (!rules.forms().every((rule) => rule.hasEvent())) {
                 throw new Error("Each rule needs at least one type of event.");
             }
+            const write = await settingWriter(account, bucket, "notification");
             const merged = rules.merged(await childrenOf(account, bucket, "notification"));
-            await s3Request(account, "PUT", bucket, "notification", { body: tag("NotificationConfiguration", merged) });
+            await write({ body: tag("NotificationConfiguration", merged) });
             saved();
         },
     });

@@ -2,10 +2,11 @@
 
 import { textOf } from "../account.js";
 import { quoted } from "../commands.js";
+import { loadSha256 } from "../credentials.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { segmentsContainer } from "../pieces.js";
-import { mergedSet } from "../stale.js";
+import { explainStale, mergedSet } from "../stale.js";
 
 /** Splits the text of an ACL. @param {string} text */
 export const entriesOf = (text) => text.split(/[\s,]+/).filter(Boolean);
@@ -31,7 +32,7 @@ export async function storedHeaders(account, bucket) {
  * @param {HTMLElement[]} options.fields
  * @param {() => Record<string, string>} options.wanted returns the values of the fields by header name
  * @param {() => string[]} [options.commands] returns equivalent commands, which are shown before that of `swift`
- * @param {string[]} [options.lists] the headers whose values are lists, of which the user changes single entries.
+ * @param {string[]} [options.lists] the headers of ACLs, of which the user changes single entries.
  *     As `objstore share` does, the form also changes them in the container with the segments of large files.
  * @param {() => string} [options.problem] returns why the values cannot be saved, or ""
  * @param {(response: Response) => void} options.saved
@@ -61,6 +62,8 @@ export function openHeaderForm(account, bucket, { title, fields, wanted, command
     async function apply(container) {
         const current = await storedHeaders(account, container);
         const merged = changes().map(([name, value]) => [name, lists.includes(name) ? mergedSet(entriesOf(before[name]), entriesOf(value), entriesOf(current(name))).join(",") : value]);
-        return account.change(container, Object.fromEntries(merged));
+        const sha256 = await loadSha256();
+        const conditions = lists.map((name) => [name.replace(/^X-Container-(.+)/, "X-Objstore-If-$1-Sha256"), sha256(current(name))]);
+        return account.change(container, Object.fromEntries([...merged, ...conditions])).catch(explainStale);
     }
 }

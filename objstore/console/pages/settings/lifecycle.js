@@ -4,6 +4,7 @@ import { aws } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
+import { settingWriter } from "../stale.js";
 import { countText } from "../text.js";
 import { ruleBox, ruleList } from "./fields.js";
 
@@ -52,9 +53,10 @@ export async function edit(account, bucket, saved) {
             if (!rules.forms().every((rule) => rule.hasAction())) {
                 throw new Error("Each rule needs at least one number of days.");
             }
+            const write = await settingWriter(account, bucket, "lifecycle");
             const { rules: current, headers } = await storedRules(account, bucket);
             const merged = rules.merged(current);
-            await (merged ? s3Request(account, "PUT", bucket, "lifecycle", { body: tag("LifecycleConfiguration", merged), headers }) : s3Request(account, "DELETE", bucket, "lifecycle"));
+            await write({ body: merged && tag("LifecycleConfiguration", merged), headers });
             saved();
         },
     });

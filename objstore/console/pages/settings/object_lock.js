@@ -4,7 +4,7 @@ import { objstore } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { orIfAbsent, s3Request, tag } from "../s3.js";
-import { checkUnchanged } from "../stale.js";
+import { checkUnchanged, settingWriter } from "../stale.js";
 import { countText } from "../text.js";
 import { checkField, choiceField, textIn } from "./fields.js";
 
@@ -36,9 +36,10 @@ export async function edit(account, bucket, changed) {
         action: "Save",
         whyDisabled: () => (command.update(), fields.whyDisabled() || unlessChanged(fields.isChanged())),
         async run() {
+            const write = await settingWriter(account, bucket, "object-lock");
             checkUnchanged(opened, await storedDefault(account, bucket));
             // Versioning may have been enabled even if the lock was refused.
-            await fields.save(account, bucket).finally(changed);
+            await fields.save(account, bucket, write).finally(changed);
         },
     });
 }
@@ -72,13 +73,19 @@ export function lockFields(stored) {
         return confirmation.whyDisabled(needsConfirmation ? `a new version for ${periodText(wanted())}` : "");
     }
 
-    /** Enables versioning and object lock. Throws S3Error. @type {(account: Account, bucket: string) => Promise<void>} */
-    async function save(account, bucket) {
+    /**
+     * Enables versioning and object lock. Throws S3Error.
+     *
+     * @param {Account} account
+     * @param {string} bucket
+     * @param {(request: {body: string}) => Promise<unknown>} [write] stores the configuration
+     */
+    async function save(account, bucket, write = (request) => s3Request(account, "PUT", bucket, "object-lock", request)) {
         if (!stored) {
             await s3Request(account, "PUT", bucket, "versioning", { body: tag("VersioningConfiguration", tag("Status", "Enabled")) });
         }
         const rule = mode.value() && tag("Rule", tag("DefaultRetention", tag("Mode", mode.value()) + tag(unit.value(), String(wanted().count))));
-        await s3Request(account, "PUT", bucket, "object-lock", { body: tag("ObjectLockConfiguration", tag("ObjectLockEnabled", "Enabled") + rule) });
+        await write({ body: tag("ObjectLockConfiguration", tag("ObjectLockEnabled", "Enabled") + rule) });
     }
 
     return { node: element("div", { class: "fields" }, enabled.node, details), isOn: enabled.isOn, option, isChanged, whyDisabled, save };

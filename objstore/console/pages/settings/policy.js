@@ -4,7 +4,7 @@ import { aws } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { orIfAbsent, s3Request } from "../s3.js";
-import { checkUnchanged } from "../stale.js";
+import { checkUnchanged, settingWriter } from "../stale.js";
 import { countText } from "../text.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
@@ -62,8 +62,9 @@ export async function edit(account, bucket, changed) {
             if (wanted().includes(USER.AWS)) {
                 throw new Error("Replace ACCOUNT and USER with the two parts of the user's name.");
             }
+            const write = await settingWriter(account, bucket, "policy");
             checkUnchanged(before, await storedPolicy(account, bucket));
-            await (wanted() ? s3Request(account, "PUT", bucket, "policy", { body: wanted() }) : s3Request(account, "DELETE", bucket, "policy"));
+            await write({ body: wanted() });
             changed();
         },
     });

@@ -3,6 +3,7 @@
 import { openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { orIfAbsent, s3Request } from "../s3.js";
+import { settingWriter } from "../stale.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
 /** @typedef {import("../account.js").Account} Account */
@@ -27,6 +28,7 @@ export async function edit(account, bucket, changed) {
         action: "Save",
         whyDisabled: () => (wanted().some((each) => SPECIAL.test(each)) ? "A prefix cannot contain *, ? or $." : unlessChanged(added().length + removed().length > 0)),
         async run() {
+            const write = await settingWriter(account, bucket, "policy");
             const policy = await storedPolicy(account, bucket);
             const arnOf = (/** @type {string} */ prefix) => `arn:aws:s3:::${bucket}/${prefix}*`;
             const kept = policy.Statement.flatMap((each) => {
@@ -35,7 +37,7 @@ export async function edit(account, bucket, changed) {
             });
             const grants = added().length > 0 ? [{ Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource: added().map(arnOf) }] : [];
             const Statement = [...kept, ...grants];
-            await (Statement.length > 0 ? s3Request(account, "PUT", bucket, "policy", { body: JSON.stringify({ ...policy, Statement }, null, 2) }) : s3Request(account, "DELETE", bucket, "policy"));
+            await write({ body: Statement.length > 0 ? JSON.stringify({ ...policy, Statement }, null, 2) : "" });
             changed();
         },
     });

@@ -6,6 +6,7 @@ import { commandText, openForm, unlessChanged } from "../dialogs.js";
 import { announce, element, nameOf } from "../dom.js";
 import { orIfForbidden } from "../requests.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
+import { settingWriter } from "../stale.js";
 import { countText, numberText, sizeText } from "../text.js";
 import { checkField, choiceField, ruleBox, ruleList, textField, textIn } from "./fields.js";
 
@@ -52,10 +53,11 @@ export async function edit(account, bucket, saved) {
         whyDisabled: () => unlessChanged(rules.xml() !== before),
         async run(say) {
             say("Checking the destinations …");
+            const write = await settingWriter(account, bucket, "replication");
             const current = await configurationOf(account, bucket);
             const merged = rules.merged([...(current?.querySelectorAll("Rule") ?? [])]);
             const body = tag("ReplicationConfiguration", tag("Role", escaped(textIn(current, "Role"))) + merged);
-            await (merged ? s3Request(account, "PUT", bucket, "replication", { body }) : s3Request(account, "DELETE", bucket, "replication"));
+            await write({ body: merged && body });
             saved();
         },
     });

@@ -4,7 +4,7 @@ import { objstore } from "../commands.js";
 import { commandNote, openDialog, openForm, unlessEntered } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { s3Request } from "../s3.js";
-import { checkUnchanged } from "../stale.js";
+import { checkUnchanged, settingWriter } from "../stale.js";
 import { countText, dateText } from "../text.js";
 import { choiceField, textField, textIn } from "./fields.js";
 import { openSnapshot } from "./snapshot_content.js";
@@ -93,8 +93,9 @@ function openSchedule(account, bucket, before, changed) {
         action: "Save",
         whyDisabled: () => ((limits.hidden = isOff()), isOff() ? "" : unlessEntered(count.value + days.value, "a number of snapshots or of days")),
         async run() {
+            const write = await settingWriter(account, bucket, "snapshot-schedule", { shownBy: "snapshots" });
             checkUnchanged(before, (await stored(account, bucket)).schedule);
-            await s3Request(account, isOff() ? "DELETE" : "PUT", bucket, "snapshot-schedule", wanted());
+            await write(isOff() ? { body: "" } : wanted());
             await changed();
         },
     });

@@ -4,7 +4,7 @@ import { aws, isS3Name } from "../commands.js";
 import { commandNote, openForm, unlessChanged } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
-import { checkUnchanged } from "../stale.js";
+import { checkUnchanged, settingWriter } from "../stale.js";
 import { choiceField, ruleBox, ruleList, textField, textIn } from "./fields.js";
 import { storedLevel } from "./public_access.js";
 
@@ -73,9 +73,10 @@ export async function edit(account, bucket, changed) {
             if (mode.value() === "serve" && rules.forms().some((rule) => rule.loops())) {
                 throw new Error("A redirect must change the host, the protocol or the key.");
             }
+            const write = await settingWriter(account, bucket, "website");
             const current = await storedWebsite(account, bucket);
             checkUnchanged(stored && serialized(stored.documentElement), current && serialized(current.documentElement));
-            await (mode.value() ? s3Request(account, "PUT", bucket, "website", { body: tag("WebsiteConfiguration", wanted()) }) : s3Request(account, "DELETE", bucket, "website"));
+            await write({ body: mode.value() && tag("WebsiteConfiguration", wanted()) });
             changed();
         },
     });
