@@ -39,13 +39,16 @@ def bucket(s3):
 
 @pytest.fixture
 def raced(cluster, monkeypatch):
-    """raced(other, *arguments) runs a command, and calls other() just before its write with the number `at`."""
+    """raced(other, *arguments) runs a command, and calls other() just before its write with the number `at`.
 
-    def run(other, *arguments, at=1, code=0):
+    to: Counts only the writes whose paths end with this text.
+    """
+
+    def run(other, *arguments, at=1, to="", code=0):
         send, writes = Session._send_with_retries, itertools.count(1)
 
         def sending(session, request, *more, **options):
-            if request.method not in ("GET", "HEAD") and next(writes) == at:
+            if request.method not in ("GET", "HEAD") and request.path.endswith(to) and next(writes) == at:
                 other()
             return send(session, request, *more, **options)
 
@@ -135,7 +138,6 @@ def test_a_copy_gives_a_successor_no_expiry(cluster, s3, bucket, raced, tmp_path
     raced(lambda: None, "cp", file, f"s3://{bucket}/source", "--segment-size", "5M")
     raced(lambda: None, "expire", f"{bucket}/source", "1d")
     places = (f"s3://{bucket}/{name}" for name in ("source", "copy"))
-    # The writes are the creation of the upload, two parts, the completion and the POST.
-    raced(lambda: ok(s3.put(f"/{bucket}/copy", b"new")), "cp", *places, at=5)
+    raced(lambda: ok(s3.put(f"/{bucket}/copy", b"new")), "cp", *places, to="/copy")
     _, headers, body = cluster.request("GET", f"/{bucket}/copy", user=USER)
     assert body == b"new" and "x-delete-at" not in headers
