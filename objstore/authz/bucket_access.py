@@ -29,7 +29,7 @@ BLOCK = "objstore-public-access-block"
 OWNERSHIP = "objstore-ownership"
 OBJECT_ACLS = "objstore-object-acls"
 OWNERS_LISTED = "owners-listed"
-"""The value of OBJECT_ACLS if release 0.7 or later has set it. Every row then names an owner other than the bucket's."""
+"""The value of OBJECT_ACLS if release 0.7 or later has set it. Rows then name any owner but the bucket's."""
 _KEYS = frozenset({ACL, OLD_ACL, POLICY, BLOCK, OWNERSHIP, OBJECT_ACLS})
 
 BLOCK_PUBLIC_ACLS, IGNORE_PUBLIC_ACLS = "BlockPublicAcls", "IgnorePublicAcls"
