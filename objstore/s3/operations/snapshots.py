@@ -21,6 +21,7 @@ from objstore.s3.access.settings import authorized_info
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
 from objstore.s3.protocol.times import document_time
+from objstore.s3.setting_conditions import check_unchanged
 
 
 def list_snapshots(call: S3Call) -> Response:
@@ -108,6 +109,7 @@ def in_object_layer[T](
 
 def _change(call: S3Call, change: Callable[[BucketSnapshots], object]) -> None:
     authorized_info(call)
+    check_unchanged(call)
     in_object_layer(
         call,
         call.account,
