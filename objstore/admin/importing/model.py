@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Protocol, runtime_checkable
+from typing import Protocol
 
 from objstore.copying.errors import NotCopyable
 from objstore.copying.version import ListedObject
@@ -112,32 +112,19 @@ class BucketPair(Protocol):
     def remove(self, record: ImportRecord) -> None:
         """Deletes a version that the import has written. It lifts only a lock that the import has set."""
 
-
-@runtime_checkable
-class RestrictingPair(Protocol):
-    """A BucketPair whose buckets have access settings."""
-
     def restrict(self, *, has_foreign: bool) -> list[str]:
         """Copies whatever restricts access, and returns what it could not copy. No object may be copied if it raises.
 
         The pass calls it after the listings, so that the restrictions are at least as recent as each listed version.
         """
 
-
-@runtime_checkable
-class ReadingAheadPair(Protocol):
-    """A BucketPair whose source reads many keys together much faster than one at a time."""
-
     def read_ahead(self, keys: Iterable[str]) -> Iterator[str]:
-        """Yields the same keys, each shortly after the source has read it."""
-
-
-@runtime_checkable
-class HidingPair(Protocol):
-    """A BucketPair whose source may omit keys from its listing."""
+        """Yields the same keys. A source that reads many keys together much faster yields each once it has read it."""
+        return iter(keys)
 
     def hidden_keys(self, gaps: list[str]) -> Iterator[str]:
         """Yields each key that may exist although the journal's listing of the source lacks it.
 
         gaps: Receives a reason for whatever the source may have, but does not reveal.
         """
+        return iter(())

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from objstore.admin.importing.journal import DESTINATION, SOURCE, ImportJournal
 from objstore.admin.importing.keys import KeyImport
-from objstore.admin.importing.model import BucketPair, HidingPair, ReadingAheadPair, RestrictingPair
+from objstore.admin.importing.model import BucketPair
 from objstore.admin.importing.plan import KeyPlan, plan_key
 from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.client.errors import ClientError, Stopped
@@ -177,18 +177,16 @@ class ImportPass:
         journal.clear_listings()
         journal.add_listing(SOURCE, self._counted(pair, pair.source_versions()))
         journal.add_listing(DESTINATION, self._counted(pair, pair.destination_versions()))
-        if isinstance(pair, HidingPair):
-            for key in pair.hidden_keys(reasons):
-                journal.add_listing(SOURCE, pair.source_versions(key))
+        for key in pair.hidden_keys(reasons):
+            journal.add_listing(SOURCE, pair.source_versions(key))
         progress = self.workers.progress = PlannedProgress(is_complete=True)
         counts.unchanged = counts.foreign_keys = counts.failed = 0  # Each visit of a bucket finds them again.
         journal.add_work(self._keys_with_work(pair, counts, progress, rechecks=rechecks))
         counts.unchanged = max(counts.unchanged - earlier_copies, 0)
         journal.set_fact(pair.name, _SOURCE_NAME, pair.source_name)
-        if isinstance(pair, RestrictingPair):
-            reasons += pair.restrict(has_foreign=counts.foreign_keys > 0)
+        reasons += pair.restrict(has_foreign=counts.foreign_keys > 0)
         is_waiting, failures = False, 0
-        due = pair.read_ahead(journal.work()) if isinstance(pair, ReadingAheadPair) else journal.work()
+        due = pair.read_ahead(journal.work())
         keys = takewhile(lambda _: failures < _FAILURES_MAX, due)
         for work in self._copied(pair, keys, rechecks=rechecks, may_wait=may_wait):
             failures = failures + 1 if work.has_given_up or failures >= _FAILURES_MAX else 0

@@ -15,7 +15,14 @@ from typing import Any
 from urllib.parse import unquote
 
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import REHEARSED, ImportRecord, ImportWrite, MissingDependency, ObjectContent
+from objstore.admin.importing.model import (
+    REHEARSED,
+    BucketPair,
+    ImportRecord,
+    ImportWrite,
+    MissingDependency,
+    ObjectContent,
+)
 from objstore.admin.importing.settings import FOREIGN_OBJECTS, STALE_GRANTS, SettingsLedger, reporting
 from objstore.admin.importing.source_users import SourceUsers
 from objstore.authz.original_time import ORIGINAL_TIME
@@ -53,7 +60,7 @@ _HIDDEN = "hidden"
 """The id of the delete marker that stands for an object which has versions but no current one, as after its expiry."""
 
 
-class SwiftContainerPair:
+class SwiftContainerPair(BucketPair):
     """See BucketPair and RestrictingPair.
 
     s3_protections: Returns the names of the container's S3 settings that protect its objects. Raises ClientError.

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import REHEARSED, ImportRecord, ImportWrite, ObjectContent
+from objstore.admin.importing.model import REHEARSED, BucketPair, ImportRecord, ImportWrite, ObjectContent
 from objstore.admin.importing.s3.bucket import S3BucketFacts, S3BucketSettings, withheld
 from objstore.admin.importing.s3.minio import MinioSource
 from objstore.admin.importing.s3.rehearsal import RehearsedS3
@@ -61,7 +61,7 @@ def is_copied_header(name: str) -> bool:
     return name in _COPIED or name.startswith("x-amz-meta-")
 
 
-class S3BucketPair:
+class S3BucketPair(BucketPair):
     """See BucketPair, RestrictingPair and HidingPair.
 
     With `keeps_times`, the destination's user must be an administrator of the account.

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import MissingDependency, ObjectContent
+from objstore.admin.importing.model import BucketPair, MissingDependency, ObjectContent
 from objstore.admin.importing.passes import ImportPass
 from objstore.client.errors import ClientError
 from objstore.client.transfer.workers import Workers
@@ -14,7 +14,7 @@ from objstore.copying.errors import NotCopyable
 from objstore.copying.version import ListedObject
 
 
-class MemoryPair:
+class MemoryPair(BucketPair):
     """Both buckets map a key to its ETag. after_write() runs when the destination has stored an object."""
 
     source_name = name = "bucket"
@@ -23,6 +23,9 @@ class MemoryPair:
         self.source, self.destination = {f"key-{number}": "etag" for number in range(count)}, {}
         self.writes, self.finals = [], []
         self.after_write = lambda key: None
+
+    def restrict(self, *, has_foreign):
+        return []
 
     def prepare(self):
         return []

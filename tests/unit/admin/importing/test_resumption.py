@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.model import ObjectContent
+from objstore.admin.importing.model import BucketPair, ObjectContent
 from objstore.admin.importing.passes import ImportPass
 from objstore.client.errors import ClientError
 from objstore.client.transfer.workers import Workers
@@ -26,7 +26,7 @@ INTERRUPTED = {
 """The versions of each key in the source and in the destination when release 0.4 left journal-0.4.sql."""
 
 
-class VersionedPair:
+class VersionedPair(BucketPair):
     """Both buckets map a key to its versions, oldest first. They are given as `id:etag`, and `-` is a delete marker.
 
     faults: For each of the next writes, whether its "request" or its "response" is lost.
@@ -40,6 +40,9 @@ class VersionedPair:
             for side in (0, 1)
         )
         self.faults, self.written, self.removed = list(faults), [], []
+
+    def restrict(self, *, has_foreign):
+        return []
 
     def prepare(self):
         return []
