@@ -93,11 +93,6 @@ def parse(text: str | None) -> ContainerAcl:
     )
 
 
-def referrer_allowed(referrer: str | None, rules: Iterable[str]) -> bool:
-    """Returns whether the rules allow reads for the host in a Referer header."""
-    return admitting_rule(referrer, rules) != ""
-
-
 def admitting_rule(referrer: str | None, rules: Iterable[str]) -> str:
     """Returns the rule that allows reads for the host in a Referer header, or ''. The last matching rule decides."""
     host = _host_of(referrer)

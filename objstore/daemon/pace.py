@@ -52,10 +52,6 @@ class Pacer:
         self._burst_s = burst_s
         self._free_at = [float("-inf")] if cell is None else cell
 
-    @property
-    def is_unlimited(self) -> bool:
-        return self._per_second == 0
-
     def charge(self, now: float, amount: float = 1) -> None:
         """Records that `amount` units were used at `now`, in monotonic seconds."""
         if self._per_second and amount > 0:

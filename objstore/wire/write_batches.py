@@ -61,10 +61,6 @@ def lane_item(lane: str, record_items: Iterable[str]) -> str:
     return f"[{encode_basestring_ascii(lane)},[{','.join(record_items)}]]"
 
 
-def request_frame(confirmed: Iterable[int], lane_items: Iterable[str], bodies: Sequence[bytes]) -> bytes:
-    return b"".join(request_pieces(confirmed, lane_items, bodies))
-
-
 def request_pieces(confirmed: Iterable[int], lane_items: Iterable[str], bodies: Sequence[bytes]) -> list[bytes]:
     """Returns a frame in pieces, of which large bodies are not copied."""
     head = f"[[{','.join(map(str, confirmed))}],[{','.join(lane_items)}]]".encode("ascii")

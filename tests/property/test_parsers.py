@@ -95,7 +95,7 @@ def test_conditions(text):
 def test_acls_of_containers(text, for_writing):
     with bounds.a_second():
         swift_acl.parse(text)
-        swift_acl.referrer_allowed(text, [".example.com", "-bad", text])
+        swift_acl.admitting_rule(text, [".example.com", "-bad", text])
         try:
             cleaned = swift_acl.clean(text, for_writing=for_writing)
         except BadRequest:

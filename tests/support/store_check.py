@@ -21,7 +21,7 @@ from pathlib import Path
 from objstore.admin.check.acceptance import accept_losses, follow_up_options
 from objstore.admin.check.options import CheckOptions
 from objstore.admin.check.report import findings_in
-from objstore.admin.check.run import check_cluster, run_check
+from objstore.admin.check.run import run_check
 from objstore.admin.check.spool import CheckSpool
 from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import load_cluster
@@ -78,3 +78,9 @@ def data_left(report):
 
 if __name__ == "__main__":
     print(json.dumps(check_store(sys.argv[1], **json.loads(sys.argv[2]))))
+
+
+def check_cluster(cluster, options):
+    """Runs a whole check with a temporary spool, and returns the report with all its findings."""
+    with tempfile.TemporaryDirectory() as directory, closing(CheckSpool.open(Path(directory, "spool.db"))) as spool:
+        return run_check(cluster, options, spool) | {"findings": list(findings_in(spool))}

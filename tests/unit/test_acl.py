@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.authz.swift_acl import AccountAcl, clean, clean_account, parse, parse_account, referrer_allowed
+from objstore.authz.swift_acl import AccountAcl, admitting_rule, clean, clean_account, parse, parse_account
 from objstore.core.errors import BadRequest
 
 
@@ -86,7 +86,7 @@ def test_parse_splits_referrers_from_groups():
     ],
 )
 def test_referrers(referrer, rules, allowed):
-    assert referrer_allowed(referrer, rules) is allowed
+    assert bool(admitting_rule(referrer, rules)) is allowed
 
 
 @pytest.mark.parametrize(

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import random
-import tempfile
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import astuple
 from functools import partial
-from pathlib import Path
 from typing import Any, NamedTuple
 
 from objstore import __version__
@@ -19,7 +17,7 @@ from objstore.admin.check.damaged_listings import find_damaged_listings, find_ne
 from objstore.admin.check.drives import ClusterDrives, NodeNames
 from objstore.admin.check.markers import scan_markers
 from objstore.admin.check.options import CheckOptions
-from objstore.admin.check.report import findings_in, summary_of
+from objstore.admin.check.report import summary_of
 from objstore.admin.check.spool import CheckSpool, CheckState, SuspectKind
 from objstore.admin.check.unidentified import identify_losses
 from objstore.admin.check.verification import record_the_rest, verify
@@ -61,15 +59,6 @@ class CheckProgress(NamedTuple):
     title: str
     share: float | None
     counts: Mapping[str, int]
-
-
-def check_cluster(cluster: Cluster, options: CheckOptions) -> dict[str, Any]:
-    """Runs a whole check with a temporary spool, and returns the report with all its findings.
-
-    The caller sets the cluster's identity (calling_as) if the servers require it. Raises the errors of run_check().
-    """
-    with tempfile.TemporaryDirectory() as directory, closing(CheckSpool.open(Path(directory, "spool.db"))) as spool:
-        return run_check(cluster, options, spool) | {"findings": list(findings_in(spool))}
 
 
 def can_resume(cluster: Cluster, options: CheckOptions, state: CheckState, now_s: float, node_names: NodeNames) -> bool:

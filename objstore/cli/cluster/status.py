@@ -289,11 +289,6 @@ def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
     return [f"  {text}" if index else f"Consistency is {text}" for index, text in enumerate(sentences)]
 
 
-def health_lines(worst: ClusterHealth, found: Sequence[HealthProblem]) -> list[str]:
-    """Returns the lines with the health and its first reasons, consequences included."""
-    return [headline({"verdict": worst.value}), *_reason_lines(found)]
-
-
 def _reason_lines(found: Sequence[HealthProblem]) -> list[str]:
     lines = [
         f"  {'At risk' if reason.severity is ClusterHealth.DATA_AT_RISK else 'Degraded'}: {reason.text}"

@@ -19,7 +19,6 @@ from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
 
-TIMING_EXPIRY_S = 300.0
 _AFFINITY = re.compile(r"r(\d+)(?:z(\d+))?(?:=(\d+))?\Z")
 _LAST = 1 << 30
 

@@ -158,14 +158,6 @@ def size(fs: Fs, fd: int) -> int:
     return len(fs.get_attribute(fd, _BLOB) or b"")
 
 
-def overflow_checksum(fs: Fs, fd: int) -> str | None:
-    """Returns the checksum in the name of an open file's overflow file, or None if it has no overflow."""
-    if fs.get_attribute(fd, _OVERFLOW) is None:
-        return None
-    checksum = fs.get_attribute(fd, _CHECKSUM)
-    return None if checksum is None else checksum.decode("ascii", "replace")
-
-
 def add_checksum(fs: Fs, fd: int) -> bool:
     """Adds the checksum that a file from an old release lacks. Returns whether it was missing. Raises BadMetadata."""
     if fs.get_attribute(fd, _CHECKSUM) is not None:

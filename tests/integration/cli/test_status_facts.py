@@ -14,8 +14,8 @@ import pytest
 from objstore.admin.fan_out import NodeResponses
 from objstore.admin.reports.cluster_report import merge_reports
 from objstore.admin.reports.node_report import node_report
-from objstore.cli.cluster.status import EXIT_CODES, format_daemon_row, health_lines, watch
-from objstore.cli.cluster.status_summary import inventory_lines
+from objstore.cli.cluster.status import EXIT_CODES, _reason_lines, format_daemon_row, watch
+from objstore.cli.cluster.status_summary import headline, inventory_lines
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health import backfill
 from objstore.cluster.health.diagnosis import cause_indexes, request_impact, step_for
@@ -246,7 +246,7 @@ def test_what_a_disk_says_of_itself(tmp_path):
 
 def test_many_reasons_are_cut_with_a_hint():
     found = [HealthProblem(ClusterHealth.DEGRADED, "disk", "n1", f"d{index}") for index in range(40)]
-    lines = health_lines(ClusterHealth.DEGRADED, found)
+    lines = [headline({"verdict": ClusterHealth.DEGRADED.value}), *_reason_lines(found)]
     assert (lines[0], lines[-1]) == (
         "Health: DEGRADED. No data is known to be at risk.",
         "  … and 10 more; --json lists them all",

@@ -6,7 +6,6 @@ from objstore.daemon.pace import BURST_S, Pacer
 def test_without_a_limit_nothing_waits():
     pace = Pacer(0)
     pace.charge(10.0, 1000)
-    assert pace.is_unlimited
     assert (pace.wait_s(10.0), pace.allowance(10.0)) == (0.0, None)
 
 

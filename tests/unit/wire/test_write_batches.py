@@ -4,10 +4,12 @@ import struct
 
 import pytest
 
-from objstore.wire.write_batches import BadFrame, FrameScanner, lane_item, record_item, request_frame
+from objstore.wire.write_batches import BadFrame, FrameScanner, lane_item, record_item, request_pieces
 from objstore.wire.write_records import record_headers
 
-FRAME = request_frame([7], [lane_item("sd0/0", [record_item(8, 2, "[]"), record_item(9, 1, "null")])], [b"ab", b"c"])
+FRAME = b"".join(
+    request_pieces([7], [lane_item("sd0/0", [record_item(8, 2, "[]"), record_item(9, 1, "null")])], [b"ab", b"c"])
+)
 
 
 @pytest.mark.parametrize("step", [1, 3, 8, len(FRAME), len(FRAME) + 5, 1000])

@@ -101,7 +101,6 @@ class TestAttributes:
     def test_round_trip(self, fd):
         assert metadata.write(Fs(), fd, V3)
         assert metadata.read(Fs(), fd, lambda _: None) == metadata.decode(V3)
-        assert metadata.overflow_checksum(Fs(), fd) is None
 
     def test_chunks_of_any_size_are_read(self, fd):
         parts = {"swift.metadata": V3[:50], "swift.metadata1": V3[50:100], "swift.metadata2": V3[100:]}
