@@ -210,7 +210,7 @@ class ObjectChanges:
         """Runs a conditional write. It starts again if a move has begun, because it has then compared too little."""
 
         def write_unless_moved(attempt: WriteAttempt) -> ReplicatedWrite:
-            if self.has_missed_move(change) or self._has_outlasted_container(change):
+            if self.has_missed_move(change) or self.has_outlasted_container(change):
                 raise Rerouted(change.policy_index)
             return write(attempt)
 
@@ -231,7 +231,7 @@ class ObjectChanges:
         info = self._records.leased(change.request.environ, *change.names[:2])
         return not only_announces(change.container.move, info.move) or info.status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
-    def _has_outlasted_container(self, change: ObjectChange) -> bool:
+    def has_outlasted_container(self, change: ObjectChange) -> bool:
         """Returns whether the container was created again. A new timestamp could then replace one of its objects."""
         if self._records is None:
             return False
@@ -284,7 +284,7 @@ class ObjectChanges:
         def resolve(conflict: WriteConflict) -> WriteOutcome | None:
             nonlocal is_ordered, started_s
             _, stamp, written, retry_at = conflict
-            if self._has_outlasted_container(change):
+            if self.has_outlasted_container(change):
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             if not is_done_by_quorum(written, method) and (blocked := key_promise_refusal(written)) is not None:
                 return blocked

@@ -17,7 +17,6 @@ from functools import partial
 
 from objstore.authz.original_time import ORIGINAL_TIME_KEY, take_original_time
 from objstore.consistency.quorum import fragment_write_quorum, majority
-from objstore.core.entries import entry_id
 from objstore.core.errors import ClientDisconnected, EtagMismatch
 from objstore.core.http.headers import environ_key, title
 from objstore.core.policy import ERASURE_CODING
@@ -63,6 +62,10 @@ SMALL_PUT_BYTES = 65536
 _IN_STAGE = frozenset({"Host", "User-Agent", "X-Trans-Id"})
 _NO_FOOTERS: Mapping[str, str] = frozendict()
 _ROW_ETAG, _ROW_ETAG_KEY = title(ROW_ETAG), environ_key(ROW_ETAG)
+
+
+class _Outlasted(Exception):
+    """The container was replaced before a write chose its timestamp, which could supersede an object of the new one."""
 
 
 class ObjectPuts:
@@ -177,6 +180,9 @@ class ObjectPuts:
         timestamps: list[Timestamp] = []
 
         def store(attempt: WriteAttempt) -> ReplicatedWrite:
+            is_new = attempt.stamp.ticks > max(timestamps, default=change.stamp).ticks
+            if is_new and changes.has_outlasted_container(change):
+                raise _Outlasted
             timestamps.append(attempt.stamp)
             own = changes.of_attempt(change, attempt.stamp)
             headers = changes.headers(own, attempt)
@@ -184,10 +190,13 @@ class ObjectPuts:
                 headers = [*(item for item in headers if item[0] not in footers), *footers.items()]
             return changes.writer(own).put(partial(changes.plan, own), headers, body, etag, attempt.order)
 
-        if isinstance(conditional, EntryAddition):
-            written: WriteOutcome = conditional.execute(store, partial(self._last_check, change))
-        else:
-            written = changes.execute(change, conditional, store)
+        try:
+            if isinstance(conditional, EntryAddition):
+                written: WriteOutcome = conditional.execute(store, partial(self._last_check, change))
+            else:
+                written = changes.execute(change, conditional, store)
+        except _Outlasted:
+            written = failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if isinstance(written, Sent):
             if may_tie and ties.needs_repeating(change.place, written):
                 store(WriteAttempt(follow_up_timestamp(written.stamp)))
@@ -447,9 +456,7 @@ class ObjectPuts:
         account, container, _ = change.names
         doubt = self._deletions.doubt(change.request, account, container, change.container)
         if doubt == HTTPStatus.GONE:
-            # With a timestamp from after the last check, a plain object may have replaced one of the new container.
-            if stamp <= change.stamp or entry_id(change.names[2]) is not None:
-                self._changes.roll_back(change, stamp)
+            self._changes.roll_back(change, stamp)
             return HTTPStatus.SERVICE_UNAVAILABLE
         if doubt != HTTPStatus.NOT_FOUND:
             return doubt

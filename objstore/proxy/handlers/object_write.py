@@ -7,6 +7,7 @@ from functools import partial
 from mimetypes import guess_file_type
 
 from objstore.authz.check import denial
+from objstore.authz.original_time import ORIGINAL_TIME_KEY
 from objstore.authz.removal import is_unavailable
 from objstore.authz.snapshot_checks import post_refusal
 from objstore.consistency.conflicts import (
@@ -117,10 +118,7 @@ class ObjectWrites:
             return refused
         cohorts.next_stage()
         change = self._change(request, path, *authorized, may_expire=True)
-        container, is_of_key = change.container, _is_of_key(change, path)
-        request.environ.pop(_ADMITTED_KEY, None)
-        if container.exists and self._infos.is_strong:
-            request.environ[_ADMITTED_KEY] = container.last_put
+        is_of_key = _is_of_key(change, path)
         response = (self._keys.put if is_of_key else self._put_object)(change, length)
         if response.status == HTTPStatus.PRECONDITION_FAILED and self._remove_outlived(change, is_of_key=is_of_key):
             return retry_needed("An interrupted upload to the deleted bucket of this name was in the way. Try again.")
@@ -150,7 +148,12 @@ class ObjectWrites:
         return (conversion_refusal(self._infos, change) if is_done else None) or response
 
     def _put_object(self, change: ObjectChange, length: int | None) -> Response:
-        puts = self._with_class if CLASS_KEY in change.request.environ else self._puts
+        environ = change.request.environ
+        environ.pop(_ADMITTED_KEY, None)
+        # A copy that keeps its time can be stored again in the next container, where a rollback would delete it.
+        if change.container.exists and self._infos.is_strong and not _keeps_time(change):
+            environ[_ADMITTED_KEY] = change.container.last_put
+        puts = self._with_class if CLASS_KEY in environ else self._puts
         return self._released(change, puts.put(change, length))
 
     def _released(self, change: ObjectChange, response: Response) -> Response:
@@ -253,7 +256,8 @@ class ObjectWrites:
             if isinstance(written, Overwritten | Response):
                 return _post_response(written)
             stamp, write = written
-            if any(change.container.has_outlived(reply.headers.get(ADMITTED)) for reply in write.replies):
+            admissions = [reply.headers.get(ADMITTED) for reply in write.replies if is_success(reply.status)]
+            if admissions and all(map(change.container.has_outlived, admissions)):
                 self._remove_outlived(change, is_of_key=False)
                 return failure(HTTPStatus.NOT_FOUND)
             is_contested = write.quorum.is_contested and (may_retry or not attempt)
@@ -421,6 +425,13 @@ def _post_response(outcome: Overwritten | Response) -> Response:
 def _names(path: ClientPath) -> tuple[str, str, str]:
     assert path.account is not None and path.container is not None and path.obj is not None
     return path.account, path.container, stored_name(path.obj)
+
+
+def _keeps_time(change: ObjectChange) -> bool:
+    """Returns whether the sender of a PUT has chosen its timestamp or its id."""
+    if change.addition is not None and (change.addition.original, change.addition.fixed) != (None, None):
+        return True
+    return change.own_timestamp is not None or ORIGINAL_TIME_KEY in change.request.environ
 
 
 def _is_of_key(change: ObjectChange, path: ClientPath) -> bool:

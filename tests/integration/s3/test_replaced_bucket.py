@@ -1,11 +1,15 @@
 """Requests during which their bucket is deleted, and perhaps created again."""
 
+import time
+
 import pytest
 
+from objstore.core.timestamp import Timestamp
 from objstore.object_layer.uploads import StoredUpload
 from objstore.proxy.consistency import container_deletion, row_quorum
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
+from objstore.proxy.handlers import object_change, object_write
 from objstore.proxy.handlers.object_change import ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.write.batched_write import BatchedWrite
@@ -13,7 +17,7 @@ from objstore.s3.operations import buckets
 from tests.support.object_lock import versioning
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import StorageNodes, eventually
 
 pytestmark = pytest.mark.both_formats
 
@@ -67,6 +71,23 @@ def test_a_write_to_a_deleted_bucket_does_not_replace_an_object_of_the_new_one(n
     monkeypatch.setattr(ObjectChanges, "execute", overtaken)
     s3(method, bucket, "k", body=b"late" * (method == "PUT"))
     assert other("GET", bucket, "k").body == b"new"
+
+
+def test_a_put_that_is_retried_after_its_bucket_was_replaced_leaves_the_new_object(nodes, monkeypatch):
+    s3, other, rival = S3Site(nodes.proxy()), S3Site(nodes.proxy()), Timestamp.from_seconds(time.time() + 0.2)
+    bucket = s3.bucket()
+    assert s3.swift.delete(f"/v1/AUTH_a/{bucket}/k", {"X-Timestamp": rival.internal}).status == 404
+
+    def overtaken(*_):
+        monkeypatch.undo()
+        assert other("DELETE", bucket).status == 204
+        create(other, bucket, "plain")
+        assert other("PUT", bucket, "k", body=b"new").status == 200
+        eventually(lambda: time.time() > rival.seconds + 0.2, "the retry follows the new object")
+
+    monkeypatch.setattr(object_write, "timestamp_of", lambda *_: Timestamp(rival.ticks - 1))
+    monkeypatch.setattr(object_change, "pause_before_retry", overtaken)
+    assert (s3("PUT", bucket, "k", body=b"late").status, other("GET", bucket, "k").body) == (503, b"new")
 
 
 def test_a_failed_put_never_reaches_the_bucket_that_another_account_creates_under_the_name(nodes, monkeypatch):

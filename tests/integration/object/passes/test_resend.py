@@ -139,14 +139,36 @@ def test_a_late_object_is_rolled_back_and_never_revives_its_container(world):
     assert (world.proxy.put(CONTAINER).status, world.listed()) == (201, [])
 
 
-@pytest.mark.parametrize("first", ["updater", "POST"])
-def test_a_failed_put_stays_out_of_the_next_container_of_its_name(world, monkeypatch, first):
+def fail_put_and_replace_container(world, monkeypatch, headers=()):
     with monkeypatch.context() as patch:
         patch.setattr(world.nodes, "refuses", lambda kind, _, sent: kind == "container" and "/o" in sent["PATH_INFO"])
         patch.setattr(BatchedWrite, "row_channels", lambda _: {})
         patch.setattr(row_quorum, "_PAUSES_S", ())
-        assert world.proxy.put(f"{CONTAINER}/o", body=b"late").status == 503
+        assert world.proxy.put(f"{CONTAINER}/o", headers, body=b"late").status == 503
     assert (world.proxy.delete(CONTAINER).status, world.proxy.put(CONTAINER).status) == (204, 201)
+
+
+def test_the_pending_row_of_a_failed_import_does_not_delete_the_repeated_one(world, monkeypatch):
+    original = {"X-Timestamp": "1000000000.00000"}
+    fail_put_and_replace_container(world, monkeypatch, original)
+    assert world.proxy.put(f"{CONTAINER}/o", original, body=b"late").status in (201, 202)
+    world.resend()
+    assert (world.proxy.get(f"{CONTAINER}/o").body, world.listed()) == (b"late", [("o", 4)])
+
+
+def test_a_replica_with_an_object_of_the_deleted_container_does_not_decide_a_post(world):
+    assert world.proxy.put(f"{CONTAINER}/o", body=b"old").status == 201
+    behind = world.services.object_place(0, "AUTH_a", "c", "o").primaries[0].id
+    world.nodes.stop(behind, ["object"])
+    assert [world.proxy.delete(path).status for path in (f"{CONTAINER}/o", CONTAINER)] == [204, 204]
+    assert (world.proxy.put(CONTAINER).status, world.proxy.put(f"{CONTAINER}/o", body=b"new").status) == (201, 201)
+    world.nodes.start(behind)
+    assert world.nodes.proxy().post(f"{CONTAINER}/o").status == 202
+
+
+@pytest.mark.parametrize("first", ["updater", "POST"])
+def test_a_failed_put_stays_out_of_the_next_container_of_its_name(world, monkeypatch, first):
+    fail_put_and_replace_container(world, monkeypatch)
     assert world.proxy.put(f"{CONTAINER}/imported", {"X-Timestamp": "1000000000.00000"}).status == 201
     assert (world.proxy.get(f"{CONTAINER}/o").status, world.object_status("o")) == (404, 200)
     if first == "POST":
