@@ -1,6 +1,10 @@
 """One connection to a memcached server, which speaks its text protocol on a green socket, with TLS if configured.
 
 Every wait has a deadline. Any failure raises CacheError and leaves the connection unusable.
+
+pymemcache 4.0 connects only to the first address of a name, and resolves it in a call that blocks all green threads.
+Its timeout applies to each read instead of the response, and it fails a command on a connection that was closed while
+idle.
 """
 
 from __future__ import annotations
