@@ -24,6 +24,7 @@ from objstore.admin.reports.cluster_report import RESPONSE_TIMEOUT_S, validate_r
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import DrivePlace
+from objstore.cluster.ini_editor import read_text
 from objstore.cluster.local import policy_settings
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.local.policy_state import (
@@ -54,7 +55,7 @@ from objstore.cluster.rebalance.plan import Place
 from objstore.cluster.state.members import NODES_MAX
 from objstore.cluster.status.disks import disks_by_id, disks_in
 from objstore.cluster.strict_json import Fields
-from objstore.config.cluster import load_cluster
+from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.consistency.fault_tolerance import database_replicas_for, slots_per_disk
 from objstore.core.disks import DriveDisks, disk_groups
 from objstore.core.errors import DomainError
@@ -103,7 +104,7 @@ class PolicyAdmin:
 
     def listings(self) -> list[PolicyListing]:
         """Returns every policy with the guarantees of its present placement."""
-        rings, text = self._rings.rings, policy_settings.read_text(self.directory.etc)
+        rings, text = self._rings.rings, read_text(self.directory.etc / FILE_NAME)
         databases = [self._measured(rings[name]) for name in _DATABASES]
         found = []
         for policy in self.policies:

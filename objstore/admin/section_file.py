@@ -1,7 +1,6 @@
 """In-place editing of one section of an ini file.
 
-Each change affects one line and immediately replaces the file, preserving its mode. All other lines stay the same,
-except that a byte-order mark is removed and foreign line endings are normalized.
+Each change affects one key and immediately replaces the file, preserving its mode.
 """
 
 from __future__ import annotations
@@ -12,9 +11,9 @@ from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.etc_checksums import require_intact
+from objstore.cluster.ini_editor import IniEditor, read_text, write_text
 from objstore.config.factories import parse_use
 from objstore.config.inifile import IniEntry, read_ini
-from objstore.core.text_files import decoded
 from objstore.runtime.disk.fs import Fs
 
 _LOCK_S = 10.0
@@ -47,24 +46,21 @@ class SectionFile:
     def entries(self) -> Mapping[str, IniEntry]:
         return self._ini.entries(self.section)
 
-    def insert(self, line: str, after: IniEntry | None) -> None:
-        """Inserts a line after the entry `after`, or after `use` if `after` is None or is in another file."""
+    def insert(self, key: str, value: str, after: IniEntry | None) -> None:
+        """Inserts a key after the entry `after`, or after `use` if `after` is None or is in another file."""
         use = self.entries["use"]
         place = after if after is not None and after.file == use.file else use
-        self._edit(place.file, lambda lines: lines.insert(place.line, line))
+        self._edit(place.file, lambda editor: editor.set(self.section, key, value, after=place.key))
 
     def replace(self, entry: IniEntry, value: str) -> None:
-        def change(lines: list[str]) -> None:
-            lines[entry.line - 1] = f"{entry.key} = {value}"
-
-        self._edit(entry.file, change)
+        self._edit(entry.file, lambda editor: editor.set(self.section, entry.key, value))
 
     def remove(self, entry: IniEntry) -> None:
-        self._edit(entry.file, lambda lines: lines.pop(entry.line - 1))
+        self._edit(entry.file, lambda editor: editor.remove(self.section, entry.key))
 
-    def _edit(self, file: Path, change: Callable[[list[str]], object]) -> None:
+    def _edit(self, file: Path, change: Callable[[IniEditor], None]) -> None:
         require_intact(file)
-        lines = decoded(file.read_bytes()).split("\n")
-        change(lines)
-        self._fs.replace_file(str(file), "\n".join(lines).encode(), mode=file.stat().st_mode & 0o777)
+        editor = IniEditor(read_text(file))
+        change(editor)
+        write_text(file, str(editor), self._fs)
         self._ini = read_ini(self.path)

@@ -11,7 +11,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from enum import Enum, auto
 from pathlib import Path
+from typing import NamedTuple
 
 from objstore.config.comments import without_comment
 from objstore.config.errors import ConfigError, ConfigProblem
@@ -21,6 +23,26 @@ DEFAULT = "DEFAULT"
 _HEADER = re.compile(r"\[(?P<name>[^]]+)\]")
 _OPTION = re.compile(r"(?P<key>.*?)\s*(?:[=:])\s*(?P<value>.*)$")
 _REFERENCE = re.compile(r"%\((?P<name>[^)]+)\)s")
+
+
+class LineKind(Enum):
+    EMPTY = auto()
+    COMMENT = auto()
+    HEADER = auto()
+    ENTRY = auto()
+    CONTINUATION = auto()
+    INVALID = auto()
+
+
+class ParsedLine(NamedTuple):
+    """One line of a file. An entry and its continuations have a key, and their part of the value with any comment."""
+
+    kind: LineKind
+    text: str
+    section: str
+    key: str = ""
+    value: str = ""
+    is_set: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,26 +160,21 @@ def _scan(file: Path, encoding: str, draft: str | None) -> tuple[dict[str, dict[
         raise ConfigError([ConfigProblem(f"{file}:{error.line}", "", "", "", "plain text", str(error))]) from None
     sections: dict[str, dict[str, IniEntry]] = {}
     problems: list[ConfigProblem] = []
-    section = key = ""
-    for number, line in enumerate(text.split("\n"), start=1):
-        bare = line.strip()
-        if not bare or bare[0] in "#;":
-            key = key if bare else ""
-        elif line[0] in " \t" and key:
-            entry = sections[section][key]
-            sections[section][key] = IniEntry(key, f"{entry.value}\n{bare}", file, entry.line, entry.is_set)
-        elif header := _HEADER.fullmatch(bare):
-            section, key = header["name"], ""
-            sections.setdefault(section, {})
-        elif section and (option := _OPTION.fullmatch(bare)) and option["key"]:
-            entry = _entry(option["key"], option["value"].strip(), file, number)
-            key = entry.key
-            if key in sections[section]:
-                first = sections[section][key].line
-                problems.append(_twice(entry, section, first))
-            sections[section][key] = entry
-        else:
-            problems.append(ConfigProblem(f"{file}:{number}", section, "", "", "[section] or key = value", bare[:80]))
+    for number, line in enumerate(lines_of(text), start=1):
+        match line.kind:
+            case LineKind.HEADER:
+                sections.setdefault(line.section, {})
+            case LineKind.ENTRY:
+                entry = IniEntry(line.key, line.value, file, number, line.is_set)
+                if first := sections[line.section].get(line.key):
+                    problems.append(_twice(entry, line.section, first.line))
+                sections[line.section][line.key] = entry
+            case LineKind.CONTINUATION:
+                entry = sections[line.section][line.key]
+                sections[line.section][line.key] = replace(entry, value=f"{entry.value}\n{line.value}")
+            case LineKind.INVALID:
+                where, found = f"{file}:{number}", line.text.strip()[:80]
+                problems.append(ConfigProblem(where, line.section, "", "", "[section] or key = value", found))
     for entries in sections.values():
         for key, entry in entries.items():
             if (value := without_comment(key, entry.value)) != entry.value:
@@ -165,9 +182,26 @@ def _scan(file: Path, encoding: str, draft: str | None) -> tuple[dict[str, dict[
     return sections, problems
 
 
-def _entry(key: str, value: str, file: Path, line: int) -> IniEntry:
-    is_set = key.startswith("set ")
-    return IniEntry(key.removeprefix("set ").strip(), value, file, line, is_set)
+def lines_of(text: str, section: str = "") -> Iterator[ParsedLine]:
+    """Parses each line of a text that begins in `section`."""
+    key = ""
+    for line in text.split("\n"):
+        bare = line.strip()
+        if not bare:
+            key = ""
+            yield ParsedLine(LineKind.EMPTY, line, section)
+        elif bare[0] in "#;":
+            yield ParsedLine(LineKind.COMMENT, line, section)
+        elif line[0] in " \t" and key:
+            yield ParsedLine(LineKind.CONTINUATION, line, section, key, bare)
+        elif header := _HEADER.fullmatch(bare):
+            section, key = header["name"], ""
+            yield ParsedLine(LineKind.HEADER, line, section)
+        elif section and (option := _OPTION.fullmatch(bare)) and option["key"]:
+            key, is_set = option["key"].removeprefix("set ").strip(), option["key"].startswith("set ")
+            yield ParsedLine(LineKind.ENTRY, line, section, key, option["value"].strip(), is_set)
+        else:
+            yield ParsedLine(LineKind.INVALID, line, section)
 
 
 def _twice(entry: IniEntry, section: str, first_line: int) -> ConfigProblem:

@@ -101,7 +101,7 @@ class AccessKeyFile:
                 return
         section = self._section_for(pair.identity)
         own = [entry for each, _, entry in lines if each is section]
-        section.insert(f"{pair.option} = {pair.value}", own[-1] if own else None)
+        section.insert(pair.option, pair.value, own[-1] if own else None)
 
     def revoke_all(self, identity: str) -> None:
         """Revokes the keys of a tempauth user who is being removed, so that a later user of that name does not inherit

@@ -80,9 +80,8 @@ class UserFile:
         if any(known.identity == str(user) for known in self.users()):
             raise UserError(f"{user} already exists; change its key with: objstore user passwd")
         _check(user)
-        line = f"{option_for(user.account, user.name)} = {user.value}"
         last = max((entry for _, entry in self._entries()), key=lambda entry: entry.line, default=None)
-        self._file.insert(line, last)
+        self._file.insert(option_for(user.account, user.name), user.value, last)
 
     def change_key(self, account: str, name: str, key: str) -> None:
         """Replaces a user's key and keeps the groups and the storage URL. Raises UserError."""
@@ -127,7 +126,7 @@ class UserFile:
         if option in self._file.entries:
             self._file.replace(self._file.entries[option], value)
         else:
-            self._file.insert(f"{option} = {value}", None)
+            self._file.insert(option, value, None)
 
     def put_token_key(self, key: str, *, is_first: bool, keep: int) -> None:
         """Puts a key into fernet_keys. Raises UserError.

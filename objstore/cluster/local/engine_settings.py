@@ -14,23 +14,18 @@ Different nodes may be in any stages, because they exchange objects and not thei
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore.cluster.ini_editor import IniEditor, read_text
 from objstore.cluster.local.traffic_settings import replace_swift_conf
 from objstore.config.cluster import CONVERT_KEY, ENGINE_KEY, ENGINE_MODULES, FILE_NAME, POLICY_SECTION
 from objstore.core.policy import FILE_ENGINE, LEGACY_NAME, OFFERED_ENGINES, PACKED_ENGINE, UNPACKING_ENGINE, Policy
 from objstore.runtime.disk.fs import Fs
 
-WARNING = "# Packed objects cannot be read without the next line. To change it, run: objstore engine DIR files\n"
-SECTION = re.compile(rf"^\[{POLICY_SECTION.pattern}\].*\n(?P<body>(?:(?!\[).*\n)*)", re.MULTILINE)
-_ENTRIES = re.compile(
-    rf"^{re.escape(WARNING)}|^(?:{ENGINE_KEY}|{CONVERT_KEY})[ \t]*[=:].*\n(?:[ \t]+\S.*\n)*", re.MULTILINE
-)
-_LAST_ENTRY = re.compile(r"(?:.*\n)*[ \t]*[^#;\s].*\n")
+_WARNING = "# Packed objects cannot be read without the next line. To change it, run: objstore engine DIR files"
 _LOCK = ".engine.lock"
 _LOCK_TIMEOUT_S = 5.0
 
@@ -54,7 +49,7 @@ class EngineStage:
     def lines(self) -> str:
         """Returns the lines of a policy's section. Swift's layout has none, so that earlier releases accept it."""
         module = ENGINE_MODULES[self.engine]
-        text = f"{WARNING}{ENGINE_KEY} = {module}\n" if module else ""
+        text = f"{_WARNING}\n{ENGINE_KEY} = {module}\n" if module else ""
         return text + (f"{CONVERT_KEY} = {self.convert_to}\n" if self.convert_to else "")
 
     def __str__(self) -> str:
@@ -98,22 +93,23 @@ def swift_conf_lock(etc: Path, fs: Fs) -> Iterator[None]:
 
 def write_stages(etc: Path, stages: Mapping[int, EngineStage], fs: Fs) -> None:
     """Changes the stages of some policies, by index, in swift.conf. Raises OSError."""
-    replace_swift_conf(etc, with_stages((etc / FILE_NAME).read_text(encoding="latin-1"), stages), fs)
+    replace_swift_conf(etc, with_stages(read_text(etc / FILE_NAME), stages), fs)
 
 
 def with_stages(text: str, stages: Mapping[int, EngineStage]) -> str:
     """Returns the text of swift.conf with these stages. All other lines stay as they are."""
-    text = text if text.endswith("\n") else f"{text}\n"
-    if not SECTION.search(text):
-        text += f"\n[storage-policy:0]\nname = {LEGACY_NAME}\ndefault = yes\n"
+    editor = IniEditor(text)
+    for index, section in policy_sections(editor).items():
+        if index in stages:
+            editor.remove_comment(section, _WARNING)
+            editor.remove(section, ENGINE_KEY)
+            editor.remove(section, CONVERT_KEY)
+            editor.add(section, stages[index].lines())
+    return str(editor)
 
-    def changed(section: re.Match[str]) -> str:
-        stage = stages.get(int(section["index"]))
-        if stage is None:
-            return section[0]
-        others = _ENTRIES.sub("", section["body"])
-        # The comments after the last entry usually describe the next section.
-        end = entries.end() if (entries := _LAST_ENTRY.match(others)) else 0
-        return section[0].removesuffix(section["body"]) + others[:end] + stage.lines() + others[end:]
 
-    return SECTION.sub(changed, text)
+def policy_sections(editor: IniEditor) -> dict[int, str]:
+    """Returns the sections of the policies by index. A file without any gets the section of its implicit policy."""
+    if not any(map(POLICY_SECTION.fullmatch, editor.sections)):
+        editor.add("storage-policy:0", f"name = {LEGACY_NAME}\ndefault = yes")
+    return {int(found["index"]): name for name in editor.sections if (found := POLICY_SECTION.fullmatch(name))}

@@ -12,15 +12,15 @@ from pathlib import Path
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.ini_editor import read_text
 from objstore.cluster.local import conversion_report
 from objstore.cluster.local.conversion_report import ROWS_MAX, DriveReport
 from objstore.cluster.local.engine_settings import EngineStage, may_follow, swift_conf_lock, with_stages
 from objstore.cluster.local.identity import drive_paths
-from objstore.cluster.local.policy_settings import read_text
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
 from objstore.cluster.local.traffic_settings import replace_swift_conf
 from objstore.cluster.strict_json import Fields
-from objstore.config.cluster import load_cluster
+from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.core.errors import DomainError
 from objstore.core.policy import FILE_ENGINE
 from objstore.runtime.concurrency.timed_calls import call_on_drives
@@ -162,13 +162,13 @@ def enter_stages(directory: ClusterDirectory, stages: Mapping[int, EngineStage],
         if any(stage.convert_to != before.stages[index].convert_to for index, stage in stages.items()):
             for cache in recon_directories(directory).values():
                 conversion_report.remove_report(cache)
-        reload_with(directory, with_stages(read_text(directory.etc), stages), fs)
+        reload_with(directory, with_stages(read_text(directory.etc / FILE_NAME), stages), fs)
         return before
 
 
 def reload_with(directory: ClusterDirectory, text: str, fs: Fs) -> None:
     """Replaces swift.conf and begins a reload, or restores the file and raises EngineChangeRefused. Raises OSError."""
-    previous = read_text(directory.etc)
+    previous = read_text(directory.etc / FILE_NAME)
     replace_swift_conf(directory.etc, text, fs)
     try:
         reply = control.send_command(directory.run, {"do": "reload"})

@@ -15,12 +15,13 @@ import json
 from dataclasses import asdict, dataclass, replace
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.ini_editor import read_text
 from objstore.cluster.local import policy_settings
 from objstore.cluster.local.engine_settings import swift_conf_lock
 from objstore.cluster.local.engine_state import EngineState, read_state, reload_with
 from objstore.cluster.local.servers import recon_directories, scan_servers
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.config.cluster import load_cluster
+from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.core.policy import (
@@ -91,7 +92,7 @@ def take_step(directory: ClusterDirectory, wanted: PolicyStep, fs: Fs) -> Engine
     """
     etc, policy = directory.etc, wanted.policy
     with swift_conf_lock(etc, fs):
-        before, known, text = read_state(directory), load_cluster(etc).policies, policy_settings.read_text(etc)
+        before, known, text = read_state(directory), load_cluster(etc).policies, read_text(etc / FILE_NAME)
         if policy.erasure is not None and (reason := unavailable_reason(policy.erasure)):
             raise PolicyRefused(reason)
         own = same_policy(known, policy)

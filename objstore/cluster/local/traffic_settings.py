@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import json
 import os
-import re
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.ini_editor import IniEditor, encoded_like, read_text
 from objstore.cluster.local.servers import PROXY_NODE, scan_servers
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
@@ -26,8 +26,6 @@ from objstore.runtime.disk.fs import Fs
 
 TEXT_MAX = 1 << 16
 _EVERY_ADDRESS = "0.0.0.0/0"
-_SECTION = re.compile(rf"^\[{OWN_SECTION}\].*\n((?:(?!\[).*\n)*)", re.MULTILINE)
-_ENTRIES = re.compile(rf"^(?:{TRAFFIC_KEY}|{EXEMPT_KEY})[ \t]*[=:].*\n(?:[ \t]+\S.*\n)*", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +73,7 @@ def write_settings(etc: Path, settings: TrafficSettings, fs: Fs) -> None:
     """Changes swift.conf and the access files of rsync. Raises KeyFileError, ConfigError or OSError."""
     if settings.mode is not TrafficMode.OPEN:
         ClusterKeyStore(etc, fs)
-    replace_swift_conf(etc, with_settings((etc / FILE_NAME).read_text(encoding="latin-1"), settings), fs)
+    replace_swift_conf(etc, with_settings(read_text(etc / FILE_NAME), settings), fs)
     write_access(etc, read_policy(etc), fs)
     give_to_owner(etc / SECRETS_FILE, (etc / FILE_NAME).stat())
 
@@ -85,7 +83,7 @@ def replace_swift_conf(etc: Path, text: str, fs: Fs) -> None:
     path = (etc / FILE_NAME).resolve()
     status = path.stat()
     draft = path.with_name(f".{path.name}.draft")
-    fs.replace_file(str(draft), text.encode("latin-1"), status.st_mode & 0o777)
+    fs.replace_file(str(draft), encoded_like(etc / FILE_NAME, text), status.st_mode & 0o777)
     give_to_owner(draft, status)
     fs.rename_durable(str(draft), str(path))
 
@@ -99,14 +97,12 @@ def give_to_owner(path: Path, of_swift_conf: os.stat_result) -> None:
 def with_settings(text: str, settings: TrafficSettings) -> str:
     """Returns the text of swift.conf with these settings. Defaults are left out, because earlier releases refuse the
     keys."""
-    lines = "" if settings.mode is TrafficMode.OPEN else f"{TRAFFIC_KEY} = {settings.mode}\n"
-    lines += f"{EXEMPT_KEY} = {networks_text(settings.exempt)}\n" if settings.exempt else ""
-    text = text if text.endswith("\n") else f"{text}\n"
-    found = _SECTION.search(text)
-    if found is None:
-        return f"{text}\n[{OWN_SECTION}]\n{lines}" if lines else text
-    others = _ENTRIES.sub("", found[1])
-    kept = others.rstrip("\n") + "\n" if others.strip() else ""
-    if not kept and not lines:
-        return text[: found.start()].removesuffix("\n") + "\n" * bool(text[found.end() :]) + text[found.end() :]
-    return text[: found.start(1)] + kept + lines + others[len(kept) :] + text[found.end() :]
+    editor = IniEditor(text)
+    mode = "" if settings.mode is TrafficMode.OPEN else settings.mode
+    for key, value in ((TRAFFIC_KEY, mode), (EXEMPT_KEY, networks_text(settings.exempt))):
+        if value:
+            editor.set(OWN_SECTION, key, value)
+        else:
+            editor.remove(OWN_SECTION, key)
+    editor.remove_section_if_empty(OWN_SECTION)
+    return str(editor)

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
 
+from objstore.cluster.ini_editor import read_text
 from objstore.cluster.local import policy_settings
 from objstore.cluster.local.engine_settings import swift_conf_lock
 from objstore.cluster.local.policy_state import PolicyRefused, new_policy, same_policy
@@ -22,7 +23,7 @@ from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.drive_groups import drives_in_use, group_devices
 from objstore.cluster.setup.new_rings import RingPlan, first_builder
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
-from objstore.config.cluster import load_cluster
+from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.core.policy import LEGACY_NAME, POLICY_NAME, Policies, Policy, policy_directory
 from objstore.ring.formats.ring_file import load
 from objstore.ring.groups import group_of
@@ -50,7 +51,7 @@ def create_policy(
             builder = first_builder(policy.ring_name, plan, policy_devices(etc, known, wanted.name, own))
             # The ring comes first, because a node does not start with a policy that has none.
             coordinator.add_ring(policy.ring_name, builder)
-            text = policy_settings.with_pending_policy(policy_settings.read_text(etc), known, policy)
+            text = policy_settings.with_pending_policy(read_text(etc / FILE_NAME), known, policy)
             replace_swift_conf(etc, text, fs)
         coordinator.schedule_database_growth()
         return policy.index

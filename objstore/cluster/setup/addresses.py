@@ -6,9 +6,9 @@ from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, scan_servers
+from objstore.cluster.setup.ini_defaults import set_entries
 from objstore.cluster.setup.init import InitError
-from objstore.config.inifile import read_ini
-from objstore.core.text_files import decoded
+from objstore.config.inifile import DEFAULT, read_ini
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, CannotListen, format_address, listen
 
@@ -51,9 +51,6 @@ def _check(server: ServerFile, address: Address, ports: list[int]) -> None:
 
 
 def _set_default(path: Path, key: str, value: str, fs: Fs) -> None:
-    entry = read_ini(path).defaults.get(key)
-    if entry is None:
+    if key not in read_ini(path).defaults:
         raise InitError(f"{path}: [DEFAULT] has no {key} to change; add the line {key} = {value}")
-    lines = decoded(entry.file.read_bytes()).split("\n")
-    lines[entry.line - 1] = f"{key} = {value}"
-    fs.replace_file(str(entry.file), "\n".join(lines).encode(), mode=entry.file.stat().st_mode & 0o777)
+    set_entries(path, DEFAULT, {key: value}, fs)

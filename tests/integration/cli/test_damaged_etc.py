@@ -120,7 +120,7 @@ def test_neither_an_edit_nor_the_second_site_takes_over_a_damaged_file_of_users(
     with pytest.raises(OSError, match="is damaged"):
         users.read("users", before)
     with pytest.raises(OSError, match="is damaged"):
-        SectionFile.of_filter(path, "tempauth", Fs()).insert("user_a_b = c", None)
+        SectionFile.of_filter(path, "tempauth", Fs()).insert("user_a_b", "c", None)
     site.keep()
     assert users.read("users", before) == before
 

@@ -13,12 +13,12 @@ def edited(path, section, key, value):
     ("before", "value", "after"),
     [
         ("[a:b]\n# note\nk = 1\nx = 2\n", "3", "[a:b]\n# note\nk = 3\nx = 2\n"),
-        ("[a:b]\nk = 1\n# note\n  more\n# x\nx = 2\n", None, "[a:b]\n# x\nx = 2\n"),
+        ("[a:b]\nk = 1\n# note\n  more\n# x\nx = 2\n", None, "[a:b]\n# note\n# x\nx = 2\n"),
         ("[a:b]\nx = 1\n  more\n\n# next\n[c]\n", "3", "[a:b]\nx = 1\n  more\nk = 3\n\n# next\n[c]\n"),
         ("[a:b]\n  [c]\n", "3", "[a:b]\nk = 3\n\n  [c]\n"),
         ("[c]\nk = 1", "3", "[c]\nk = 1\n\n[a:b]\nk = 3\n"),
         ("[DEFAULT]\nk = 1\n[a:b]\nk = 2\n", "3", "[DEFAULT]\nk = 1\n[a:b]\nset k = 3\n"),
-        ("[a:b]\r\nk = 1\r\n", "", "[a:b]\nk =\n"),
+        ("[a:b]\r\nk = 1\r\n", "", "[a:b]\r\nk =\r\n"),
         ("[a:b]\n", "1\n2", "[a:b]\nk = 1\n    2\n"),
     ],
 )
@@ -26,7 +26,7 @@ def test_an_edit_changes_only_its_key(tmp_path, before, value, after):
     path = tmp_path / "a.conf"
     path.write_bytes(before.encode())
     edited(path, "a:b", "k", value)
-    assert path.read_text() == after
+    assert path.read_bytes().decode() == after
 
 
 def test_in_a_directory_a_key_is_removed_from_every_file_and_added_beside_its_filter(tmp_path):

@@ -46,7 +46,8 @@ def test_a_new_user_stands_behind_the_last_one_and_the_rest_stays(users, path):
 def test_a_file_that_windows_saved_is_edited_on_the_right_line(path):
     path.write_bytes(TEXT.replace("\n", "\r\n").encode("utf-8-sig"))
     UserFile.open(path, Fs()).add(NewUser("photos", "alice", "k", ()))
-    assert path.read_bytes().decode() == TEXT.replace(" = secret\n", " = secret\nuser_photos_alice = k\n")
+    edited = TEXT.replace(" = secret\n", " = secret\nuser_photos_alice = k\n")
+    assert path.read_bytes() == edited.replace("\n", "\r\n").encode("utf-8-sig")
 
 
 @pytest.mark.parametrize("name", ["a_b:x", "a b:c d", "ü:😀", "a:b_c", "a.b:c@d"])

@@ -1,11 +1,20 @@
 """The stages of a conversion, and their lines in swift.conf."""
 
+import codecs
 from itertools import pairwise
 
 import pytest
 
-from objstore.cluster.local.engine_settings import LEAVING_PACKED, EngineStage, may_follow, stages_to, with_stages
+from objstore.cluster.local.engine_settings import (
+    LEAVING_PACKED,
+    EngineStage,
+    may_follow,
+    stages_to,
+    with_stages,
+    write_stages,
+)
 from objstore.config.cluster import load_cluster
+from objstore.runtime.disk.fs import Fs
 
 HASH = "[swift-hash]\nswift_hash_path_suffix = s\xe9cret\n"
 TWO = (
@@ -70,3 +79,13 @@ def test_buckets_become_native_only_with_the_packed_engine_and_no_conversion(tmp
 @pytest.mark.parametrize("stage", [EngineStage("memory"), EngineStage("unpacking"), EngineStage("files", "packed")])
 def test_a_stage_of_no_conversion_is_refused(stage):
     assert not any(may_follow(current, stage) for current in STAGES)
+
+
+def test_a_file_from_a_windows_editor_keeps_its_form(tmp_path):
+    path = tmp_path / "swift.conf"
+    before = codecs.BOM_UTF8 + f"[storage-policy:0]\nname = gold\n\n{HASH}".replace("\n", "\r\n").encode("latin-1")
+    path.write_bytes(before)
+    write_stages(tmp_path, {0: EngineStage("packed")}, Fs())
+    assert [(each.name, each.engine) for each in load_cluster(tmp_path).policies] == [("gold", "packed")]
+    write_stages(tmp_path, {0: EngineStage("files")}, Fs())
+    assert path.read_bytes() == before
