@@ -15,7 +15,9 @@ BYTES_MAX = (
 MODULES = """
 const [text, done] = arguments;
 const { src } = document.querySelector("script");
-import(new URL("./qr_code.js", src)).then(({ qrCode }) => done(qrCode(text)?.map((row) => row.join(""))));
+import(new URL("./qr_code.js", src))
+    .then(({ qrCode }) => qrCode(text))
+    .then((rows) => done(rows?.map((row) => row.join(""))));
 """
 QUIET, SCALE = 4, 3
 

@@ -195,7 +195,7 @@ function openShare(account, container, name) {
         code.replaceChildren();
         try {
             link.value = await account.sharedLink(container, name, Number(lifetime.value));
-            code.replaceChildren(qrPicture(link.value, "The link as a QR code") ?? "");
+            code.replaceChildren((await qrPicture(link.value, "The link as a QR code")) ?? "");
         } catch (error) {
             message.className = "wrong";
             message.textContent = error instanceof Error ? error.message : String(error);

@@ -135,7 +135,8 @@ def test_what_the_form_to_log_in_needs_is_asked_for_at_once():
 def test_nothing_of_the_pages_makes_markup_of_text_or_comes_from_elsewhere():
     for path in (ROOT / "objstore/console/pages").rglob("*.*"):
         text = path.read_text().replace("http://www.w3.org/2000/svg", "")
-        text = text.replace("{@link https://github.com/emn178/js-sha256}", "")  # A comment in the bundled library.
+        for home in ("https://github.com/emn178/js-sha256", "https://www.nayuki.io/page/qr-code-generator-library"):
+            text = text.replace(home, "")  # Comments in the bundled libraries name their home pages.
         found = re.findall(r"innerHTML|outerHTML|insertAdjacentHTML|document\.write|eval\(|https?://\w| style=", text)
         assert not found, path.name
 
