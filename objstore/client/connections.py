@@ -1,4 +1,7 @@
-"""A pool of persistent connections to a cluster. Each connection is used by one thread at a time."""
+"""A pool of persistent connections to a cluster. Each connection is used by one thread at a time.
+
+exchange.py says why this is not urllib3.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,8 @@
 exchange() streams on a pooled connection, with a timeout for each socket operation. Commands use it for proxies and
 consoles. exchange_once() uses a connection of its own, with an overall deadline and a limit on the response's size.
 Nodes use it for agents (cluster/trust/channel.py) and to probe storage servers.
+
+urllib3 is too slow to start for a command: with version 2.8, `objstore ls` takes a quarter more processor time.
 """
 
 from __future__ import annotations
