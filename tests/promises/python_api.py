@@ -15,6 +15,7 @@ from __future__ import annotations
 import dis
 import enum
 import inspect
+from annotationlib import Format, get_annotations
 from collections.abc import Iterator
 from functools import cache
 from itertools import pairwise
@@ -52,7 +53,7 @@ def members(owner: type) -> frozenset[str]:
     found = set()
     for base in owner.__mro__:
         if base.__module__.partition(".")[0] == "objstore":
-            found |= {*vars(base), *vars(base).get("__annotations__", ()), *getattr(base, "__members__", ())}
+            found |= {*vars(base), *get_annotations(base, format=Format.STRING), *getattr(base, "__members__", ())}
             found |= set(_assigned_attributes(base))
     return frozenset(filter(is_public, found))
 
@@ -79,7 +80,7 @@ def method_parameters(owner: type, name: str) -> str:
 
 def signature_text(function: object, skipped: int) -> str:
     """Returns the parameters of a function, except the first `skipped`."""
-    listed = list(inspect.signature(function).parameters.values())
+    listed = list(inspect.signature(function, annotation_format=Format.STRING).parameters.values())
     listed = [it for index, it in enumerate(listed) if index >= skipped or it.kind is it.VAR_POSITIONAL]
     bare = [inspect.Parameter(it.name, it.kind, default=it.empty if it.default is it.empty else 0) for it in listed]
     return str(inspect.Signature(bare)).replace("=0", "=")
