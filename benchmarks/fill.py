@@ -328,7 +328,7 @@ class _Disks:
             raise_sync_points(connection, [(f"{each}-{DEVICE}", last_row) for each in ids.values() if each != own_id])
             place = Location(self._device(kind.server, node), kind.datadir, str(partition), digest.hex())
             os.makedirs(place.directory)
-            Path(place.new_path).write_bytes(connection.serialize().replace(new_id.encode(), own_id.encode()))
+            Path(place.new_path).write_bytes(connection.serialize("main").replace(new_id.encode(), own_id.encode()))
         connection.close()
 
     def _device(self, kind: str, node: ReplicaLocation) -> str:

@@ -52,7 +52,7 @@ def _create_file(database: Database, creation: ContainerCreation) -> ContainerSt
     has_checksums = database.shared.stored_format >= CHECKSUMS_FORMAT
     with database.shared.unbuilt.blanks.transaction(has_checksums=has_checksums) as blank:
         insert_creation(blank.connection, creation, database.location.new_replica_id())
-        image, overview = blank.connection.serialize(), read_overview(blank.connection, CONTAINERS)
+        image, overview = blank.connection.serialize("main"), read_overview(blank.connection, CONTAINERS)
     assert overview is not None, "a new container has no shard ranges"
 
     def fill(fd: int, path: str) -> None:

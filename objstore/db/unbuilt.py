@@ -173,7 +173,7 @@ class UnbuiltDatabases:
         if read_contents(b"", self._kind.parse_row, data).damaged_count:
             data = codec.first_record(data)  # The others stay pending.
         with self._merged(location, data, location.new_replica_id()) as handle:
-            image, settings = handle.connection.serialize(), self._kind.read_settings(handle.connection, None)
+            image, settings = handle.connection.serialize("main"), self._kind.read_settings(handle.connection, None)
             annotate = describe and describe(handle.connection)
         fs.create_directories(location.directory)
         fd, path = fs.open_temporary(location.directory, suffix=".db.tmp")

@@ -31,7 +31,6 @@ LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in 
 # A module that counts as a part of another one in FENCED.
 PARTS = {
     "runtime/concurrency/hub.py": "runtime/green.py",
-    "runtime/disk/sql_interface.py": "runtime/disk/sql.py",
     "runtime/disk/sql_library.py": "runtime/disk/sql.py",
 }
 # A library, or a module of the standard library that differs between versions, and the one module that may import it.

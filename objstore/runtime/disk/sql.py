@@ -24,7 +24,6 @@ import apsw
 
 from objstore.runtime.disk import sql_header
 from objstore.runtime.disk.sql_header import FileHeader, PageFormat
-from objstore.runtime.disk.sql_interface import ReleasedInterface, RowFactory
 from objstore.runtime.disk.sql_library import CHECKSUM_VFS, release_files
 
 Parameters = Sequence[Any] | Mapping[str, Any]
@@ -56,17 +55,16 @@ _READ_ERRNOS = frozenset({errno.EIO, errno.ENXIO, errno.ERANGE})
 """The errors of a read that SQLite reports as a malformed database."""
 
 
-class Connection(ReleasedInterface):
+class Connection:
     """A connection in autocommit mode, which any thread may use, one at a time.
 
     mode: "ro", "rw", "rwc" to create a missing file, or "immutable" to read without locks and without a journal.
     timeout_s: How long a statement waits for a lock.
     """
 
-    __slots__ = ("_reserved_bytes", "_is_closing", "__weakref__")
+    __slots__ = ("_native", "_reserved_bytes", "_is_closing", "__weakref__")
 
     def __init__(self, path: str | os.PathLike[str], mode: str = "rw", timeout_s: float = 0.0) -> None:
-        super().__init__()
         self._reserved_bytes: int | None = None
         self._is_closing = False
         name = os.fspath(path)
@@ -88,16 +86,12 @@ class Connection(ReleasedInterface):
 
     def execute(self, statement: str, parameters: Parameters = (), /) -> Cursor:
         try:
-            if self._isolation_level is not None:
-                self._begin_before(statement)
             return Cursor(self, self._native.execute(statement, parameters))
         except Exception as error:
             self._fail(error)
 
     def executemany(self, statement: str, rows: Iterable[Parameters], /) -> Cursor:
         try:
-            if self._isolation_level is not None:
-                self._begin_before(statement)
             return Cursor(self, self._native.executemany(statement, rows))
         except Exception as error:
             self._fail(error)
@@ -193,6 +187,9 @@ class Connection(ReleasedInterface):
                         progress(status, backup.remaining, backup.page_count)
         except apsw.Error as error:
             self._fail(error)
+
+    def serialize(self, name: str) -> bytes:
+        return bytes(self._call(self._native.serialize, name))
 
     def page_format(self) -> PageFormat:
         header = self._header()
@@ -301,7 +298,6 @@ class Cursor:
     """The rows of a statement. The statement keeps its lock until the cursor is exhausted, closed or discarded."""
 
     arraysize = 1
-    _row_factory: RowFactory | None = None
 
     def __init__(self, connection: Connection, native: apsw.Cursor) -> None:
         self.connection = connection
@@ -343,24 +339,7 @@ class Cursor:
     def _run(self, method: Callable[..., Cursor], *arguments: object) -> Self:
         self.close()
         self._native = method(*arguments)._native
-        if self._row_factory is not None:
-            self._native.row_trace = self.connection.row_trace_for(self._row_factory)
         return self
-
-    @property
-    def row_factory(self) -> RowFactory | None:
-        return self._row_factory or self.connection.row_factory
-
-    @row_factory.setter
-    def row_factory(self, factory: RowFactory | None) -> None:
-        self._row_factory = factory or (lambda cursor, values: values)
-        self._native.row_trace = self.connection.row_trace_for(self._row_factory)
-
-    def setinputsizes(self, sizes: object, /) -> None:
-        """Does nothing, as in sqlite3."""
-
-    def setoutputsize(self, size: object, column: object = None, /) -> None:
-        """Does nothing, as in sqlite3."""
 
     @property
     def rowcount(self) -> int:

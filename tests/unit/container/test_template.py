@@ -1,14 +1,13 @@
 """A copy of the template is the same database as one that is built from its schema."""
 
 import os
-from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from objstore.container.template import ContainerTemplate
-from objstore.db.connection import connect
 from objstore.db.maintenance.check import integrity_problem
+from tests.support.database_dump import dump
 from tests.support.databases import NOW, make_container, row
 
 SMALL = {"X-Container-Meta-Colour": ["blue", NOW.internal]}
@@ -17,8 +16,7 @@ LARGE = {f"X-Container-Sysmeta-{number}": ["secret" * 200, NOW.internal] for num
 
 def statements(broker):
     replica_id = broker.info().id
-    with closing(connect(broker.database.location.new_path)) as connection:
-        return [line.replace(replica_id, "") for line in connection.iterdump()]
+    return [line.replace(replica_id, "") for line in dump(broker.database.location.new_path)]
 
 
 @pytest.mark.parametrize("items", [{}, SMALL, LARGE], ids=["plain", "small", "large"])

@@ -12,6 +12,7 @@ from objstore.db.connection import connect
 from objstore.db.maintenance import vacuum
 from objstore.db.maintenance.check import integrity_problem
 from objstore.db.rows import merge_object_rows
+from tests.support.database_dump import dump
 from tests.support.databases import make_container, row
 
 
@@ -30,20 +31,15 @@ def remove_most(broker):
     return Path(broker.database.current())
 
 
-def content(path):
-    with closing(connect(str(path))) as connection:
-        return list(connection.iterdump())
-
-
 def test_a_full_database_is_left_alone(broker):
     assert not vacuum.vacuum(broker.database)
 
 
 def test_the_file_shrinks_and_keeps_its_content(broker):
     path = remove_most(broker)
-    before, status = content(path), os.stat(path)
+    before, status = dump(path), os.stat(path)
     assert vacuum.vacuum(broker.database)
-    assert sorted(content(path)) == sorted(before) and integrity_problem(str(path)) == ""
+    assert sorted(dump(path)) == sorted(before) and integrity_problem(str(path)) == ""
     assert os.stat(path).st_size < status.st_size / 4 and os.stat(path).st_mode == status.st_mode
     broker.add(row("later"))
     assert broker.database.read(lambda each: each.execute("SELECT max(ROWID) FROM object").fetchone()) == (2001,)

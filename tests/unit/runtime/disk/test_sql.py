@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from objstore.db.connection import connect, is_busy, is_corrupt, is_missing
-from objstore.runtime.disk.sql import Connection, Cursor
+from objstore.runtime.disk.sql import Connection
 
 BAD_TEXT = "SELECT 'a' UNION ALL SELECT CAST(x'ff' AS TEXT)"
 
@@ -47,11 +47,6 @@ def piecemeal(connection):
     return cursor.description[0][0], next(cursor), cursor.fetchmany(2), cursor.fetchone(), cursor.fetchone()
 
 
-def named(connection):
-    connection.row_factory = sqlite3.Row
-    return [dict(row) for row in connection.execute("SELECT * FROM t")]
-
-
 USES = {
     "bindings": lambda c: c.execute("SELECT ?, ?, ?, ?", (True, "a\0b", b"\xff", None)).fetchall(),
     "named bindings": lambda c: c.execute("SELECT :a", {"a": 1, "unused": 2}).fetchall(),
@@ -66,7 +61,6 @@ USES = {
     "no transaction": lambda c: (c.commit(), c.rollback(), c.total_changes),
     "block": in_block,
     "cursor": piecemeal,
-    "row factory": named,
 }
 
 
@@ -139,65 +133,6 @@ def test_a_backup_takes_the_arguments_and_the_targets_of_sqlite3(open_target):
         assert target.execute("SELECT * FROM t").fetchall() == [(7,)]
 
 
-class Total:
-    """An aggregate and window function, as sqlite3 expects it."""
-
-    total = 0
-
-    def step(self, value):
-        self.total += value
-
-    def inverse(self, value):
-        self.total -= value
-
-    def value(self):
-        return self.total
-
-    finalize = value
-
-
-def program_for_sqlite3(connection):
-    """Uses the rare members of a connection and a cursor, and yields what it sees."""
-    cursor = connection.cursor().executescript("CREATE TABLE t (n, s, b); INSERT INTO t VALUES (1, 'é', x'010203')")
-    connection.isolation_level = "immediate"
-    cursor.executemany("INSERT INTO t VALUES (?, ?, NULL)", [(2, "b"), (3, "a")])
-    yield connection.isolation_level, connection.in_transaction
-    connection.isolation_level = None
-    yield connection.in_transaction
-    connection.create_aggregate("total_of", 1, Total)
-    connection.create_window_function("running", 1, Total)
-    connection.create_collation("reverse", lambda one, other: (one < other) - (one > other))
-    yield connection.execute("SELECT total_of(n) FROM t").fetchall()
-    yield connection.execute("SELECT running(n) OVER (ORDER BY n ROWS 1 PRECEDING) FROM t").fetchall()
-    cursor.arraysize, cursor.row_factory, connection.text_factory = 2, sqlite3.Row, bytes
-    yield [dict(row) for row in cursor.execute("SELECT s FROM t ORDER BY s COLLATE reverse").fetchmany()]
-    cursor.close()
-    connection.text_factory = str
-    with connection.blobopen("t", "b", 1) as blob:
-        blob.write(b"\x09")
-        blob[-1] = 7
-        yield len(blob), blob.tell(), blob[:2], blob[2], blob.read()
-    connection.setlimit(sqlite3.SQLITE_LIMIT_ATTACHED, 1)
-    yield connection.getlimit(sqlite3.SQLITE_LIMIT_ATTACHED)
-    saved = connection.serialize()
-    connection.execute("DELETE FROM t")
-    connection.deserialize(saved)
-    yield connection.execute("SELECT * FROM t").fetchall()
-    connection.set_authorizer(lambda action, *_: sqlite3.SQLITE_DENY * (action == sqlite3.SQLITE_DELETE))
-    with pytest.raises(sqlite3.DatabaseError, match="not authorized"):
-        connection.execute("DELETE FROM t WHERE n = 1")
-    connection.create_function("stop", 0, connection.interrupt)
-    with pytest.raises(sqlite3.OperationalError, match="interrupted"):
-        connection.execute("SELECT stop() FROM t").fetchall()
-
-
-def test_a_program_for_sqlite3_gets_the_same_results(tmp_path):
-    with closing(sqlite3.connect(tmp_path / "theirs", isolation_level=None)) as theirs:
-        expected = list(program_for_sqlite3(theirs))
-    with closing(Connection(tmp_path / "ours", "rwc")) as ours:
-        assert list(program_for_sqlite3(ours)) == expected
-
-
 @pytest.mark.parametrize("last", ["", "SELECT * FROM t", "VACUUM", "BEGIN; CREATE TABLE u (a)"])
 def test_closing_a_replaced_file_leaves_the_journal_of_its_successor_alone(tmp_path, last):
     path = tmp_path / "a.db"
@@ -210,10 +145,3 @@ def test_closing_a_replaced_file_leaves_the_journal_of_its_successor_alone(tmp_p
         new.executescript("PRAGMA synchronous = OFF; CREATE TABLE t (a); BEGIN; INSERT INTO t VALUES (1)")
         old.close()
         assert (tmp_path / "a.db-journal").exists()
-
-
-def test_the_connection_and_the_cursor_have_the_methods_of_sqlite3():
-    later = {"autocommit", "getconfig", "setconfig"}  # Release 0.5 supports Python 3.11, which lacks these.
-    for ours, theirs in ((Connection, sqlite3.Connection), (Cursor, sqlite3.Cursor)):
-        missing = {name for name in dir(theirs) if name[0].islower() and not hasattr(ours, name)}
-        assert missing - later <= {"connection"}
