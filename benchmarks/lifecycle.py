@@ -87,11 +87,12 @@ def _fill(cluster: Cluster, count: int, *, is_versioned: bool) -> None:
             hidden: ((version_name(name, at), at.internal, _SIZE_BYTES, _MD5) for name, at in objects),
         }
     for path in cluster.device_path(cluster.nodes[0]).glob("containers/*/*/*/*.db"):
-        with closing(Connection(path, timeout_s=60)) as connection, connection:
+        with closing(Connection(path, timeout_s=60)) as connection:
             connection.execute("BEGIN IMMEDIATE")
-            connection.create_function("chexor", 3, chexor)  # The auditor verifies this hash.
+            connection.create_scalar_function("chexor", chexor, 3)  # The auditor verifies this hash.
             container = connection.execute("SELECT container FROM container_info").fetchone()[0]
             connection.executemany(_INSERT, rows.pop(container, ()))
+            connection.execute("COMMIT")
     assert not rows, f"no database was found for {list(rows)}"
 
 

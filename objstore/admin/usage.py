@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import sqlite3
 import time
 from collections.abc import Collection, Mapping
 from typing import Any
+
+import apsw
 
 from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.reports.stored_buckets import cluster_buckets
@@ -92,7 +93,7 @@ def _own(directory: ClusterDirectory, period: str) -> tuple[UsageRows, int]:
     ledger = UsageLedger(directory.usage_ledger)
     try:
         rows = ledger.between(*days_of(period, day_of(time.time())))
-    except (sqlite3.Error, Busy) as error:
+    except (apsw.Error, Busy) as error:
         raise OSError(f"{directory.usage_ledger}: {error!r}") from None
     return {kind: bounded(own, _REPORTED_MAX) for kind, own in rows.items()}, ledger.lost_until()
 

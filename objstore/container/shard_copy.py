@@ -14,11 +14,12 @@ from __future__ import annotations
 
 import logging
 import os
-import sqlite3
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
+
+import apsw
 
 from objstore.container.copy_directory import CopyDirectory, remove_ended_copies
 from objstore.core.errors import DomainError
@@ -110,7 +111,7 @@ class ShardCopier:
                 self._complete(path, own_id)
                 DatabaseSeals(self.peers).catch_up(path, own_id)
                 state, problem = self._copy(broker, path, ranges, directory), ""
-        except (DomainError, OSError, sqlite3.Error, Busy) as error:
+        except (DomainError, OSError, apsw.Error, Busy) as error:
             _log.warning("container=%r problem=%s: its rows were not copied to its new shards", path, error)
             state, problem = sharding.FAILED, str(error)
         except BaseException:

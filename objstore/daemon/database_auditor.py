@@ -12,13 +12,14 @@ from __future__ import annotations
 
 import logging
 import os
-import sqlite3
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import ClassVar
+
+import apsw
 
 from objstore.config.settings import decimal, setting
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
@@ -165,7 +166,7 @@ class DatabaseAuditor:
             counts = {}
         except Corrupt:  # The database has already been quarantined, and the error logged.
             counts = {"quarantined": 1, FAILURES: 1}
-        except (DomainError, OSError, sqlite3.Error, Busy) as error:
+        except (DomainError, OSError, apsw.Error, Busy) as error:
             self.logger.warning("job=%s problem=%s: not audited", job.key, error)
             counts = _NOT_AUDITED
         except Exception:  # A job that fails every time must not keep the next cycle from beginning.
@@ -213,7 +214,7 @@ class DatabaseAuditor:
         audit = partial(self._audit, database, job)
         try:
             counts = audit() if self.formats is None else self.formats.around(database, audit, reads_file=reads_file)
-        except (ReadFailed, sqlite3.Error) as error:
+        except (ReadFailed, apsw.Error) as error:
             if isinstance(error, ReadFailed) or is_read_failure(error):
                 run, now_s = self.databases.threads.run_short, self.clock.now().seconds
                 if run(database.location.device_path, unreadable.note_failure, path, now_s):
@@ -258,7 +259,7 @@ class DatabaseAuditor:
         started, outages = green.monotonic(), drive.outages if drive else 0
         try:
             found = self.databases.threads.run(location.device_path, audit_in_place, path, location.datadir)
-        except sqlite3.Error as error:
+        except apsw.Error as error:
             if self.databases.threads.read_short(location.device_path, presence.exists, path):
                 raise
             raise NotFound(location.hash) from error  # A split has removed it meanwhile.

@@ -6,10 +6,11 @@ file. A blank does both once.
 
 from __future__ import annotations
 
-import sqlite3
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+
+import apsw
 
 from objstore.db.connection import Handle, connect
 from objstore.runtime.disk.sql import Connection
@@ -36,6 +37,6 @@ class BlankDatabases:
         try:
             yield handle
         finally:
-            with suppress(sqlite3.Error):
-                handle.connection.rollback()
+            with suppress(apsw.Error):
+                handle.connection.roll_back()
                 self._idle[has_checksums].append(handle)

@@ -16,7 +16,6 @@ from __future__ import annotations
 import functools
 import hashlib
 import os
-import sqlite3
 import threading
 import time
 import weakref
@@ -26,8 +25,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
+import apsw
+
 from objstore.db import listing_row
-from objstore.runtime.disk.sql import WRONG_CHECKSUM, Connection
+from objstore.runtime.disk.sql import WRONG_CHECKSUM, Connection, result_code
 from objstore.runtime.host.thread_speed import thread_speed
 
 T = TypeVar("T")
@@ -54,17 +55,18 @@ transaction, which costs a sync every few pages and locks readers out. SQLite ta
 
 _PACED_STEPS = 50_000
 _PAUSES_S = (0.001, 0.002, 0.005, 0.01, 0.025, 0.05)
-_BUSY = frozenset({sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED})
-_BROKEN = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
-_BROKEN_IO = frozenset({WRONG_CHECKSUM, sqlite3.SQLITE_IOERR_SHORT_READ})
+_BUSY = frozenset({apsw.SQLITE_BUSY, apsw.SQLITE_LOCKED})
+_BROKEN = frozenset({apsw.SQLITE_CORRUPT, apsw.SQLITE_NOTADB})
+_BROKEN_IO = frozenset({WRONG_CHECKSUM, apsw.SQLITE_IOERR_SHORT_READ})
 """Other I/O errors do not indicate that the file is damaged."""
-_READ_FAILURES = frozenset({sqlite3.SQLITE_IOERR, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_CORRUPTFS})
+_READ_FAILURES = frozenset({apsw.SQLITE_IOERR, apsw.SQLITE_IOERR_READ, apsw.SQLITE_IOERR_CORRUPTFS})
+_NOT_OPERATIONAL = _BROKEN | {apsw.SQLITE_CONSTRAINT, apsw.SQLITE_MISMATCH, apsw.SQLITE_TOOBIG, apsw.SQLITE_MISUSE}
 
 _WRITE_FAILURES = frozenset(
     {
-        sqlite3.SQLITE_FULL, sqlite3.SQLITE_READONLY, sqlite3.SQLITE_READONLY_DIRECTORY, sqlite3.SQLITE_IOERR_WRITE,
-        sqlite3.SQLITE_IOERR_FSYNC, sqlite3.SQLITE_IOERR_DIR_FSYNC, sqlite3.SQLITE_IOERR_TRUNCATE,
-        sqlite3.SQLITE_IOERR_FSTAT, sqlite3.SQLITE_IOERR_DELETE,
+        apsw.SQLITE_FULL, apsw.SQLITE_READONLY, apsw.SQLITE_READONLY_DIRECTORY, apsw.SQLITE_IOERR_WRITE,
+        apsw.SQLITE_IOERR_FSYNC, apsw.SQLITE_IOERR_DIR_FSYNC, apsw.SQLITE_IOERR_TRUNCATE,
+        apsw.SQLITE_IOERR_FSTAT, apsw.SQLITE_IOERR_DELETE,
     }
 )  # fmt: skip
 """Write errors. They do not indicate that the existing data is damaged."""
@@ -91,7 +93,7 @@ def chexor_all(old: str, rows: Iterable[tuple[str, str]]) -> str:
 def connect(path: str, *, create: bool = False) -> Connection:
     """Opens a connection in autocommit mode, which any thread may use, one at a time.
 
-    A missing file is created only if `create` is true. Raises sqlite3.Error.
+    A missing file is created only if `create` is true. Raises apsw.Error.
     """
     connection = Connection(path, "rwc" if create else "rw")
     try:
@@ -99,7 +101,7 @@ def connect(path: str, *, create: bool = False) -> Connection:
         connection.execute("PRAGMA temp_store = MEMORY")
         connection.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
         connection.execute(f"PRAGMA cache_spill = {SPILL_PAGES}")
-        connection.create_function("chexor", 3, chexor, deterministic=True)
+        connection.create_scalar_function("chexor", chexor, 3, deterministic=True)  # type: ignore[arg-type]
         listing_row.add_functions(connection)
     except BaseException:
         connection.close()
@@ -128,10 +130,11 @@ def pace(connection: Connection, share: Callable[[], float]) -> None:
     """
     resumed_s = time.thread_time()
 
-    def rest() -> None:
+    def rest() -> bool:
         nonlocal resumed_s
         time.sleep((time.thread_time() - resumed_s) * (1 / share() - 1))
         resumed_s = time.thread_time()
+        return False  # The statement continues.
 
     connection.set_progress_handler(rest, _PACED_STEPS)
 
@@ -168,7 +171,7 @@ def retry_while_busy(function: Callable[[], T], sleep: Callable[[float], None], 
     while True:
         try:
             return function()
-        except sqlite3.OperationalError as error:
+        except apsw.Error as error:
             if not is_busy(error):
                 raise
             if waited >= timeout_s:
@@ -178,39 +181,44 @@ def retry_while_busy(function: Callable[[], T], sleep: Callable[[float], None], 
         waited, attempt = waited + pause * thread_speed(), attempt + 1
 
 
-def is_busy(error: sqlite3.Error) -> bool:
-    return _code(error) & 0xFF in _BUSY
+def is_busy(error: apsw.Error) -> bool:
+    return result_code(error) & 0xFF in _BUSY
 
 
-def is_write_failure(error: sqlite3.Error) -> bool:
+def is_write_failure(error: apsw.Error) -> bool:
     """Returns whether the drive rejects writes because it is full, failing, or read-only after a failure."""
-    return _code(error) in _WRITE_FAILURES
+    return result_code(error) in _WRITE_FAILURES
 
 
-def is_read_failure(error: sqlite3.Error) -> bool:
+def is_read_failure(error: apsw.Error) -> bool:
     """Returns whether the drive has failed a read. The next attempt may succeed."""
-    return _code(error) in _READ_FAILURES
+    return result_code(error) in _READ_FAILURES
 
 
-def is_full(error: sqlite3.Error) -> bool:
-    return _code(error) == sqlite3.SQLITE_FULL
+def is_full(error: apsw.Error) -> bool:
+    return result_code(error) == apsw.SQLITE_FULL
 
 
-def cannot_open(error: sqlite3.Error) -> bool:
-    return _code(error) & 0xFF == sqlite3.SQLITE_CANTOPEN
+def cannot_open(error: apsw.Error) -> bool:
+    return result_code(error) & 0xFF == apsw.SQLITE_CANTOPEN
 
 
-def is_missing(error: sqlite3.Error) -> bool:
+def is_missing(error: apsw.Error) -> bool:
     """Returns whether the file could not be opened, or was moved while a handle was open."""
-    return cannot_open(error) or _code(error) == sqlite3.SQLITE_READONLY_DBMOVED
+    return cannot_open(error) or result_code(error) == apsw.SQLITE_READONLY_DBMOVED
 
 
-def is_corrupt(error: sqlite3.Error) -> bool:
+def is_operational(error: apsw.Error) -> bool:
+    """Returns whether the error may result from a file that has vanished, rather than from its data or from a bug."""
+    return result_code(error) & 0xFF not in _NOT_OPERATIONAL
+
+
+def is_corrupt(error: apsw.Error) -> bool:
     """Returns whether the file is malformed, is not a database, has a wrong checksum, or lacks its tables."""
-    code = _code(error)
+    code = result_code(error)
     if code & 0xFF in _BROKEN or code in _BROKEN_IO:
         return True
-    return code == sqlite3.SQLITE_ERROR and "no such table" in str(error)
+    return code == apsw.SQLITE_ERROR and "no such table" in str(error)
 
 
 @dataclass(slots=True, weakref_slot=True)
@@ -254,8 +262,7 @@ class Handle:
             assert mode == "delete"
             self.is_volatile = False
         connection.execute("BEGIN IMMEDIATE")
-        if isinstance(connection, Connection):  # A program for an earlier release may have passed one of sqlite3.
-            connection.check_reserved_bytes()
+        connection.check_reserved_bytes()
 
     def is_current(self) -> bool:
         """Returns whether the path still refers to the file that was opened."""
@@ -284,7 +291,7 @@ class Handles:
         self._count = 0
 
     def take(self, path: str) -> Handle:
-        """Returns a handle for the caller's exclusive use. Raises FileNotFoundError or sqlite3.Error."""
+        """Returns a handle for the caller's exclusive use. Raises FileNotFoundError or apsw.Error."""
         identity = identity_of(path)
         while (handle := self._pop(path)) is not None:
             if handle.identity == identity:
@@ -330,7 +337,3 @@ class Handles:
                 del self._idle[path]
             self._count -= 1
             return idle.pop(index)
-
-
-def _code(error: sqlite3.Error) -> int:
-    return getattr(error, "sqlite_errorcode", None) or sqlite3.SQLITE_OK

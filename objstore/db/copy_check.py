@@ -7,13 +7,14 @@ the program of a child process, and imports little else.
 from __future__ import annotations
 
 import os
-import sqlite3
 import sys
 import threading
 import time
 from contextlib import closing
 
-from objstore.runtime.disk.sql import WRONG_CHECKSUM, Connection
+import apsw
+
+from objstore.runtime.disk.sql import WRONG_CHECKSUM, Connection, result_code
 
 DAMAGED = 3
 """The exit code if the file fails the check. Any other failure says nothing about the file."""
@@ -34,8 +35,8 @@ if __name__ == "__main__":
         with closing(Connection(sys.argv[1])) as connection:
             (found,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
             connection.raise_read_error()
-    except sqlite3.Error as error:
-        code = error.sqlite_errorcode
-        is_damaged = code == WRONG_CHECKSUM or code & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
+    except apsw.Error as error:
+        code = result_code(error)
+        is_damaged = code == WRONG_CHECKSUM or code & 0xFF in (apsw.SQLITE_CORRUPT, apsw.SQLITE_NOTADB)
         sys.exit(DAMAGED if is_damaged else str(error))
     sys.exit(0 if found == "ok" else DAMAGED)

@@ -27,13 +27,14 @@ from __future__ import annotations
 import logging
 import math
 import os
-import sqlite3
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, ParamSpec, TypeVar
+
+import apsw
 
 from objstore.core.errors import (
     Corrupt,
@@ -60,6 +61,7 @@ from objstore.db.connection import (
     is_corrupt,
     is_full,
     is_missing,
+    is_operational,
     is_read_failure,
     is_write_failure,
     leaves_directory_unsynced,
@@ -428,7 +430,7 @@ class Database:
                 value, quarantined = shared.threads.run(
                     self.location.device_path, self._transact, handle, pending_data, function
                 )
-            except (Exception, sqlite3.Warning) as error:
+            except Exception as error:
                 self._drop(handle)
                 raise self._translate_error(error, handle.path, is_open=True) from error
             self._merged, self._previewed_bytes = number, 0
@@ -577,7 +579,7 @@ class Database:
         with disk_errors(location.device):
             try:
                 self.shared.threads.run_short(location.device_path, self.shared.unbuilt.build, [location])
-            except sqlite3.Error as error:
+            except apsw.Error as error:
                 raise self._translate_error(error, location.new_path) from error
 
     def _retry_in_thread(
@@ -596,7 +598,7 @@ class Database:
                 return retry_while_busy(partial(run, partial(function, used)), green.sleep, timeout_s)
             except NeedsFile:
                 self._build(self.location)
-            except (sqlite3.Error, Busy, MissingStat, FileNotFoundError) as error:
+            except (apsw.Error, Busy, MissingStat, FileNotFoundError) as error:
                 raise self._translate_error(error, used[-1]) from error
 
     def _drop(self, handle: Handle) -> None:
@@ -614,7 +616,7 @@ class Database:
             return LockTimeout(path, BUSY_TIMEOUT_S)
         if isinstance(error, FileNotFoundError):
             return NotFound(self.location.hash)
-        if isinstance(error, sqlite3.Error):
+        if isinstance(error, apsw.Error):
             if is_corrupt(error):
                 return self.quarantine(path, str(error))
             if is_read_failure(error):
@@ -782,10 +784,10 @@ class Database:
                 kind.merge_rows(connection, found.rows)
             self._previewed_bytes += 0 if synced_bytes is None else sum(sizes) + _PREVIEW_COST_BYTES
             value = function(handle)
-            connection.rollback()
+            connection.roll_back()
         except BaseException as error:
-            with suppress(sqlite3.Error):
-                connection.rollback()
+            with suppress(apsw.Error):
+                connection.roll_back()
             self._put_back(handle, error)
             raise
         shared.handles.give(handle)
@@ -815,14 +817,15 @@ class Database:
             handle = self.shared.handles.take(found)
             handle.files = files
             return handle
-        except FileNotFoundError, sqlite3.OperationalError:
-            if path is not None or location.current() == found:
+        except (FileNotFoundError, apsw.Error) as error:
+            may_be_gone = isinstance(error, FileNotFoundError) or is_operational(error)
+            if not may_be_gone or path is not None or location.current() == found:
                 raise
         return self._open(location, None, used)  # The file of an epoch has just replaced it.
 
     def _put_back(self, handle: Handle, error: BaseException) -> None:
         """Keeps a handle for the next attempt if it only met a lock or pending rows, and otherwise closes it."""
-        is_intact = isinstance(error, _NeedsWrite) or (isinstance(error, sqlite3.Error) and is_busy(error))
+        is_intact = isinstance(error, _NeedsWrite) or (isinstance(error, apsw.Error) and is_busy(error))
         if is_intact and not handle.connection.in_transaction:
             self.shared.handles.give(handle)
         else:
@@ -847,8 +850,7 @@ class Database:
             settings = self.shared.kind.read_settings(connection, saved) if has_copy else None
             retry_while_busy(lambda: connection.execute("COMMIT"), time.sleep)
         except BaseException:
-            if connection.in_transaction:
-                connection.execute("ROLLBACK")
+            connection.roll_back()
             raise
         connection.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
         handle.is_checked = True

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 import shutil
-import sqlite3
 import subprocess
 import sys
 import tempfile
 import time
 from contextlib import closing
 from pathlib import Path
+
+import apsw
 
 from objstore.db import live_copy, page_checksums
 from objstore.db.connection import connect, retry_while_busy
@@ -48,7 +49,7 @@ def snapshot(source: str, target: str, is_urgent: bool = False) -> None:
 
     Writers wait for the copy only if the file is small, or if Swift or an earlier release writes to it too.
     An urgent copy keeps the caller's priority, and does not pause.
-    Raises sqlite3.Error, Busy or OSError.
+    Raises apsw.Error, Busy or OSError.
     """
     if live_copy.is_large(source):
         options = [live_copy.PACED] if os.stat(source).st_size > PACED_BYTES else []
@@ -61,9 +62,9 @@ def snapshot(source: str, target: str, is_urgent: bool = False) -> None:
     try:
         with closing(connect(target, create=True)) as writer:
             writer.execute("PRAGMA synchronous = OFF")  # The copy is not used after a crash.
-            retry_while_busy(lambda: reader.backup(writer, sleep=None), time.sleep)
-    except sqlite3.Error as error:
-        if error.sqlite_errorcode != sql.WRONG_CHECKSUM:
+            retry_while_busy(lambda: reader.copy_to(writer), time.sleep)
+    except apsw.Error as error:
+        if sql.result_code(error) != sql.WRONG_CHECKSUM:
             raise
         # That page may be free. It has no contents then, and even a power failure may have torn it.
         os.truncate(target, 0)

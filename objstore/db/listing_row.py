@@ -75,7 +75,8 @@ def add_functions(connection: Connection) -> None:
         (_null_ticks, 1),
         (_original_time, 1),
     ):
-        connection.create_function(function.__name__.strip("_"), arguments, function, deterministic=True)
+        name = function.__name__.strip("_")
+        connection.create_scalar_function(name, function, arguments, deterministic=True)  # type: ignore[arg-type]
 
 
 def _subdir(name: str) -> str:

@@ -13,13 +13,14 @@ from __future__ import annotations
 
 import fcntl
 import os
-import sqlite3
 import struct
 import sys
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+
+import apsw
 
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.sql import Connection
@@ -70,7 +71,7 @@ def keep_journal(connection: Connection, path: str) -> None:
 
 
 def copy(source: Path, target: Path, is_paced: bool = False) -> None:
-    """Writes a consistent copy. Raises _Disturbed, OSError or sqlite3.Error.
+    """Writes a consistent copy. Raises _Disturbed, OSError or apsw.Error.
 
     is_paced: Syncs the copy in pieces, and leaves the drive to others for half of the time. The kernel would write a
     long-lived copy at once, and delay every other sync.
@@ -155,5 +156,5 @@ if __name__ == "__main__":
         copy(Path(sys.argv[1]), Path(sys.argv[2]), PACED in sys.argv[3:])
     except _Disturbed:
         sys.exit(DISTURBED)
-    except (OSError, sqlite3.Error) as error:
+    except (OSError, apsw.Error) as error:
         sys.exit(str(error))

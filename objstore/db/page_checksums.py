@@ -19,7 +19,7 @@ from objstore.runtime.disk.sql_header import CHECKSUM_BYTES, PageFormat
 
 
 def has_checksums(path: str) -> bool:
-    """Raises sqlite3.Error or Busy."""
+    """Raises apsw.Error or Busy."""
     with closing(retry_while_busy(lambda: connect(path), time.sleep)) as connection:
         return connection.page_format() is PageFormat.CHECKSUMS
 
@@ -31,7 +31,7 @@ def inherit(source: Connection, new: Connection) -> None:
 
 
 def rewrite(source: Connection, target: str, *, with_checksums: bool) -> None:
-    """Copies a database to an empty file, without free pages and without a sync. Raises sqlite3.Error or OSError.
+    """Copies a database to an empty file, without free pages and without a sync. Raises apsw.Error or OSError.
 
     The ROWIDs that replication uses stay, because they are declared as INTEGER PRIMARY KEY. Other tables may get new
     ones, in the same order.

@@ -10,10 +10,11 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import sqlite3
 import sys
 from collections.abc import Sequence
 from contextlib import closing
+
+import apsw
 
 from objstore.runtime.disk.sql import Connection
 
@@ -24,7 +25,7 @@ _SUSPENDED = "name IN ('ix_object_deleted_name', 'object_insert_policy_stat')"
 
 
 def fill(snapshot: str, shard: str, bounds: Sequence[str] = ()) -> None:
-    """`shard` has no rows yet, and its only range is its own. It is not synced. Raises sqlite3.Error.
+    """`shard` has no rows yet, and its only range is its own. It is not synced. Raises apsw.Error.
 
     bounds: The lower and the upper bound of the stored names, if they differ from those of the range.
     """
@@ -64,5 +65,5 @@ if __name__ == "__main__":
     os.nice(_NICENESS)
     try:
         fill(sys.argv[1], sys.argv[2], *map(json.loads, sys.argv[3:]))
-    except sqlite3.Error as error:
+    except apsw.Error as error:
         sys.exit(str(error))

@@ -6,11 +6,12 @@ signature of its files (on_disk.py) is. Everything here only reads, blocks, and 
 
 from __future__ import annotations
 
-import sqlite3
 import time
 from collections.abc import Callable
 from contextlib import closing
 from typing import Generic, TypeVar
+
+import apsw
 
 from objstore.core.change_tokens import is_same
 from objstore.db import on_disk
@@ -45,7 +46,7 @@ def read_file(path: str, query: Callable[[Connection], T], timeout_s: float = BU
 
     try:
         return retry_while_busy(attempt, time.sleep, timeout_s)
-    except (sqlite3.Error, Busy, MissingStat, ValueError) as error:
+    except (apsw.Error, Busy, MissingStat, ValueError) as error:
         raise UnreadableDatabase(f"{path}: {error!r}") from error
 
 

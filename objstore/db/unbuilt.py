@@ -9,7 +9,7 @@ with many others in the background. See doc/decisions/0087-row-journal.md.
   first and the directory second cannot miss a database.
 - The second copy of the settings (db/second_copy.py) shows that a database has existed, even if the journal is lost.
 
-The functions block, and raise OSError, sqlite3.Error or LockTimeout.
+The functions block, and raise OSError, apsw.Error or LockTimeout.
 """
 
 from __future__ import annotations

@@ -13,11 +13,12 @@ from __future__ import annotations
 
 import contextlib
 import os
-import sqlite3
 import time
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
 from pathlib import Path
+
+import apsw
 
 from objstore.core.usage import DAYS_KEPT, OTHER, UsageCounts, day_of
 from objstore.db.connection import connect, is_corrupt, is_read_failure, retry_while_busy
@@ -40,7 +41,7 @@ UsageRows = dict[str, dict[str, tuple[int, ...]]]
 
 
 class UsageLedger:
-    """Methods raise sqlite3.Error, Busy or OSError."""
+    """Methods raise apsw.Error, Busy or OSError."""
 
     def __init__(self, path: Path) -> None:
         self._path, self._lost = path, path.with_suffix(".damaged")
@@ -71,7 +72,7 @@ class UsageLedger:
         self._path.parent.mkdir(exist_ok=True)
         try:
             retry_while_busy(attempt, time.sleep, _BUSY_S)
-        except sqlite3.Error as error:
+        except apsw.Error as error:
             if is_corrupt(error) or is_read_failure(error):
                 with contextlib.suppress(FileNotFoundError):
                     os.replace(self._path, self._lost)

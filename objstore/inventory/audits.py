@@ -5,11 +5,12 @@ Merging cannot replace a value by another with the same timestamp, so a correcti
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+
+import apsw
 
 from objstore.core.errors import BadRequest, Corrupt, NotFound
 from objstore.core.object_row import ObjectRow
@@ -44,7 +45,7 @@ def require_valid_settings(database: Database) -> None:
     """Quarantines a replica that cannot even be described, and raises Corrupt. Raises NotFound."""
     try:
         problem = database.read(partial(settings_problem, datadir=database.location.datadir), fresh=False)
-    except sqlite3.Error as error:
+    except apsw.Error as error:
         if not shows_damage(error):
             raise
         problem = str(error)
@@ -125,7 +126,7 @@ class AuditOperations:
             if is_thorough or not database.read_in_thread(is_large, path):
                 try:
                     found = database.shared.threads.run(location.device_path, audit, path, location.datadir)
-                except sqlite3.Error as error:
+                except apsw.Error as error:
                     if path not in database.files():
                         raise NotFound(location.hash) from error
                     if repairs and is_read_failure(error):

@@ -80,9 +80,8 @@ def with_a_missing_database(scene):
 
 def with_a_missing_row(scene):
     connection = Connection(database(scene))
-    connection.create_function("chexor", 3, lambda old, name, at: old)
+    connection.create_scalar_function("chexor", lambda old, name, at: old, 3)
     connection.execute("DELETE FROM object WHERE name = 'b'")
-    connection.commit()
     connection.close()
 
 

@@ -83,7 +83,7 @@ def hang_and_read(bad, healthy):
 def close_and_respond(path):
     """Runs in the process whose close hangs. Its main thread responds to each line of its input."""
     connection = Connection(path, "rwc")
-    connection.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t (a); BEGIN; INSERT INTO t VALUES (1)")
+    connection.execute("PRAGMA journal_mode = WAL; CREATE TABLE t (a); BEGIN; INSERT INTO t VALUES (1)").fetchall()
     print("opened", flush=True)
     sys.stdin.readline()
     threading.Thread(target=connection.close).start()

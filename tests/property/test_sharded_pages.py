@@ -33,14 +33,13 @@ class Shards:
 
     def __init__(self, names, bounds, *, may_end_early=False):
         self.connection = Connection(":memory:")
-        self.connection.create_function("chexor", 3, lambda *_: "")
+        self.connection.create_scalar_function("chexor", lambda *_: "", 3)
         listing_row.add_functions(self.connection)
         schema.create_tables(self.connection)
         insert = (
             "INSERT INTO object (name, created_at, size, content_type, etag) VALUES (?, '1700000000.00000', 1, ?, '')"
         )
         self.connection.executemany(insert, [(name, 'a/"name":') for name in names])
-        self.connection.commit()
         self.request = SimpleNamespace(header={MAY_END_EARLY: "yes" if may_end_early else None}.get)
         self.services = SimpleNamespace(shard_routes=SimpleNamespace(get=lambda *_: self.routes))
         self.read, self.lost, self.before_head = [], set(), lambda: None

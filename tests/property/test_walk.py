@@ -45,7 +45,7 @@ def naive(names, chosen):
 def container(rows):
     """The tables of a container with rows (name, policy, deleted)."""
     connection = Connection(":memory:")
-    connection.create_function("chexor", 3, chexor)
+    connection.create_scalar_function("chexor", chexor, 3)
     listing_row.add_functions(connection)
     create_tables(connection)
     connection.executemany(

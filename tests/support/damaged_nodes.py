@@ -29,7 +29,8 @@ def damage_database(nodes, path, statement, values=(), *, count=None):
                 triggers = connection.execute("SELECT name, sql FROM sqlite_master WHERE type = 'trigger'").fetchall()
                 for name, _ in triggers:
                     connection.execute(f"DROP TRIGGER {name}")
-                assert connection.execute(statement, values).rowcount > 0
+                connection.execute(statement, values)
+                assert connection.changes() > 0
                 for _, sql in triggers:
                     connection.execute(sql)
                 connection.execute("COMMIT")

@@ -42,7 +42,7 @@ def hidden(entry, at=50.0):
 def database(*rows, account="AUTH_a", container="c"):
     """Returns a connection to a container's database in memory."""
     connection = Connection(":memory:")
-    connection.create_function("chexor", 3, chexor)
+    connection.create_scalar_function("chexor", chexor, 3)
     listing_row.add_functions(connection)
     initialize(connection, account, container, NOW, NOW, 0, "id", {})
     merge_object_rows(connection, rows)

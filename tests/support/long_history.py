@@ -15,7 +15,6 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE, version_name, versions_container
 from objstore.db.connection import connect
 from objstore.db.replication.inbound import assign_new_id
-from objstore.runtime import green
 from tests.support.iam import OWNER
 from tests.support.live_databases import when_unlocked
 from tests.support.object_lock import versioning
@@ -32,13 +31,13 @@ _numbers = itertools.count()
 def insert_rows(databases, names, rows):
     """Adds (name, timestamp, content type, etag, deleted) rows to each replica of a new container."""
     first, *others = (databases.broker(position, names=names).database for position in range(3))
-    first.write(lambda connection: connection.executemany(_INSERT, rows).rowcount)
+    first.write(lambda connection: connection.executemany(_INSERT, rows).fetchall())
     for database in others:
         with (
             closing(when_unlocked(connect, first.location.current())) as source,
             closing(when_unlocked(connect, database.location.current())) as copy,
         ):
-            source.backup(copy, progress=lambda *_: green.sleep(0.001))  # It retries a lock without yielding.
+            when_unlocked(source.copy_to, copy)
             when_unlocked(assign_new_id, copy, "containers", database.location.device)
 
 

@@ -6,11 +6,12 @@ The module only reads the drives and sends no requests. A Place is one drive of 
 from __future__ import annotations
 
 import hashlib
-import sqlite3
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
+
+import apsw
 
 from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import Cluster, load_cluster
@@ -271,6 +272,6 @@ def _names_in(path: str, kind: str) -> tuple[str, ...]:
             row = connection.execute(f"SELECT {columns} FROM {kind}_stat").fetchone()
         finally:
             connection.close()
-    except sqlite3.Error:
+    except apsw.Error:
         return ()
     return tuple(row or ())

@@ -31,7 +31,6 @@ LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in 
 # A module that counts as a part of another one in FENCED.
 PARTS = {
     "runtime/concurrency/hub.py": "runtime/green.py",
-    "runtime/disk/sql_library.py": "runtime/disk/sql.py",
 }
 # A library, or a module of the standard library that differs between versions, and the one module that may import it.
 FENCED = {
@@ -44,7 +43,6 @@ FENCED = {
     "crc32c": "runtime/checksum.py",
     "anycrc": "runtime/checksum.py",
     "xxhash": "runtime/checksum.py",
-    "apsw": "runtime/disk/sql.py",
     "msgpack": "admin/importing/drives/xl_meta.py",
     "pyeclib": "erasure/library.py",
     "ldap3": "middleware/auth/ldap/connection.py",
@@ -58,7 +56,7 @@ FENCED = {
     "prometheus_client": "runtime/telemetry/exposition.py",
 }
 PURE = ("core", "wire", "authz/policy")
-PURE_MAY_NOT = {"time.time", "os", "socket", "threading", "subprocess", "logging", "random", "sqlite3"}
+PURE_MAY_NOT = {"time.time", "os", "socket", "threading", "subprocess", "logging", "random", "sqlite3", "apsw"}
 FORBIDDEN_NAMES = {"utils.py", "common.py", "helpers.py", "misc.py"}
 
 MODULES = sorted(PACKAGE.rglob("*.py"))

@@ -6,12 +6,13 @@ The numbers follow the objects with the delay of the container updater.
 
 from __future__ import annotations
 
-import sqlite3
 import time
 from collections.abc import Iterable
 from functools import partial, reduce
 from pathlib import Path
 from typing import Any
+
+import apsw
 
 from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.rings import RingAdmin
@@ -89,7 +90,7 @@ def _of_drive(drive: Path, until_s: float) -> tuple[Partitions, bool]:
                     return found, False
                 try:
                     found[name] = found.get(name, StoredTotals()).plus(account_totals(str(file)))
-                except sqlite3.Error, Busy, MissingStat:
+                except apsw.Error, Busy, MissingStat:
                     is_complete = False
     except OSError:
         return found, False

@@ -28,7 +28,7 @@ class StoredTotals(NamedTuple):
 def account_totals(path: str) -> StoredTotals:
     """Returns the totals, without the rows that are still in the pending file. System accounts count as empty.
 
-    Raises sqlite3.Error, Busy or MissingStat.
+    Raises apsw.Error, Busy or MissingStat.
     """
 
     def read() -> StoredTotals:

@@ -7,11 +7,11 @@ replication hash.
 
 from __future__ import annotations
 
-import sqlite3
+import apsw
 
 from objstore.db import sync_points
 from objstore.db.account.schema import NO_HASH, columns
-from objstore.runtime.disk.sql import Connection
+from objstore.runtime.disk.sql import Connection, result_code
 
 INFO_COLUMNS = (
     "account",
@@ -115,8 +115,8 @@ def create_tables(connection: Connection) -> None:
 def needs_migration(connection: Connection) -> bool:
     try:
         connection.execute(_NEWEST_COLUMNS)
-    except sqlite3.OperationalError as error:
-        if error.sqlite_errorcode != sqlite3.SQLITE_ERROR:
+    except apsw.SQLError as error:
+        if result_code(error) != apsw.SQLITE_ERROR:
             raise
         return True
     return False

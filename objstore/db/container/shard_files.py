@@ -34,7 +34,7 @@ def initialize_shard(connection: Connection, shard: ShardRange, root: str, polic
 
 
 def build_shard(snapshot: str, path: str, shard: ShardRange) -> str:
-    """Writes a new file with a shard's rows, and returns its id. Raises sqlite3.Error or OSError."""
+    """Writes a new file with a shard's rows, and returns its id. Raises apsw.Error or OSError."""
     new_id = str(uuid.uuid4())
     with closing(connect(snapshot)) as source, closing(connect(path, create=True)) as connection:
         info = read_info(source)

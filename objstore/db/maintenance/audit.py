@@ -13,12 +13,13 @@ hash confirms the rows, reindex() also creates the indexes, views and triggers a
 from __future__ import annotations
 
 import os
-import sqlite3
 import time
 import uuid
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
+
+import apsw
 
 from objstore.core.object_row import ObjectRow
 from objstore.db.connection import connect, is_corrupt, pace, read_transaction, retry_while_busy
@@ -33,7 +34,7 @@ from objstore.db.maintenance.expected_schema import create_derived, drop_derived
 from objstore.db.merge import ContainerRow
 from objstore.db.sync_points import INCOMING, OUTGOING
 from objstore.runtime.concurrency.background_steps import MachineLoad
-from objstore.runtime.disk.sql import Connection
+from objstore.runtime.disk.sql import Connection, result_code
 
 Usage = dict[int, tuple[int, ...]]
 
@@ -53,9 +54,7 @@ _COUNTED = {
     ),
 }
 _TOTALS = "SELECT container_count, object_count, bytes_used FROM account_stat"
-_FAILED_STATEMENT = frozenset(
-    {sqlite3.SQLITE_ERROR, sqlite3.SQLITE_CONSTRAINT, sqlite3.SQLITE_MISMATCH, sqlite3.SQLITE_TOOBIG}
-)
+_FAILED_STATEMENT = frozenset({apsw.SQLITE_ERROR, apsw.SQLITE_CONSTRAINT, apsw.SQLITE_MISMATCH, apsw.SQLITE_TOOBIG})
 _DUPLICATES = (
     "SELECT {columns} FROM {table} AS one NOT INDEXED WHERE EXISTS (SELECT 1 FROM {table} AS other "
     "WHERE other.deleted IN (0, 1) AND other.name = one.name AND other.ROWID != one.ROWID) ORDER BY ROWID"
@@ -82,7 +81,7 @@ class DatabaseAuditResult:
 def audit(path: str, datadir: str) -> DatabaseAuditResult:
     """Reads and checks a whole database file.
 
-    Raises sqlite3.Error or Busy for failures that do not indicate damage: the file is locked, or cannot be opened at
+    Raises apsw.Error or Busy for failures that do not indicate damage: the file is locked, or cannot be opened at
     the moment.
     """
     if has_healthy_copy(path, datadir):
@@ -102,7 +101,7 @@ def has_healthy_copy(path: str, datadir: str) -> bool:
             load = MachineLoad()
             pace(connection, lambda: READING_SHARE * load.working_share())
             return not verify(connection, datadir).problem
-    except OSError, sqlite3.Error:
+    except OSError, apsw.Error:
         return False
     finally:
         with suppress(OSError):
@@ -114,7 +113,7 @@ def audit_in_place(path: str, datadir: str) -> DatabaseAuditResult:
     try:
         with closing(retry_while_busy(lambda: connect(path), time.sleep)) as connection:
             return verify(connection, datadir)
-    except sqlite3.Error as error:
+    except apsw.Error as error:
         if shows_damage(error):
             return DatabaseAuditResult(damage=str(error))
         raise
@@ -141,9 +140,9 @@ def verify(connection: Connection, datadir: str) -> DatabaseAuditResult:
     return DatabaseAuditResult(miscount=result_of(miscount))
 
 
-def shows_damage(error: sqlite3.Error) -> bool:
+def shows_damage(error: apsw.Error) -> bool:
     """Returns whether one of our statements has failed because of what the file contains."""
-    return is_corrupt(error) or (getattr(error, "sqlite_errorcode", None) or 0) & 0xFF in _FAILED_STATEMENT
+    return is_corrupt(error) or result_code(error) & 0xFF in _FAILED_STATEMENT
 
 
 def miscount(connection: Connection, datadir: str) -> str:

@@ -8,9 +8,10 @@ everything.
 from __future__ import annotations
 
 import os
-import sqlite3
 import time
 from pathlib import Path
+
+import apsw
 
 from objstore.core.hashing import HashSecrets
 from objstore.db import copy_check
@@ -42,19 +43,19 @@ def names_in(db_path: Path | str) -> tuple[str, ...]:
     """Returns the names stored in a database: (account,) or (account, container). Raises ValueError."""
     try:
         connection = retry_while_busy(lambda: connect(str(db_path)), time.sleep)
-    except (sqlite3.Error, Busy) as error:
+    except (apsw.Error, Busy) as error:
         raise ValueError(f"{db_path}: {error}") from error
     try:
         for query in ("SELECT account, container FROM container_stat", "SELECT account FROM account_stat"):
             try:
                 row = connection.execute(query).fetchone()
-            except sqlite3.OperationalError as error:
+            except apsw.SQLError as error:
                 if "no such table" in str(error):
                     continue
                 raise
             if row is not None:
                 return tuple(str(name) for name in row)
-    except sqlite3.Error as error:
+    except apsw.Error as error:
         raise ValueError(f"{db_path}: {error}") from error
     finally:
         connection.close()
@@ -85,7 +86,7 @@ def integrity_problem(path: str, *, is_quick: bool = False) -> str:
             return retry_while_busy(lambda: problem_in(connection, is_quick=is_quick), time.sleep)
         finally:
             connection.close()
-    except (sqlite3.Error, Busy) as error:
+    except (apsw.Error, Busy) as error:
         return str(error)
 
 
@@ -98,12 +99,12 @@ def copy_problem(path: str) -> str:
 
 
 def problem_in(connection: Connection, *, is_quick: bool = False) -> str:
-    """Runs the integrity check on an open connection. Returns the problem, or "". Raises sqlite3.Error.
+    """Runs the integrity check on an open connection. Returns the problem, or "". Raises apsw.Error.
 
     The quick check does not compare indexes with their tables, although listings are read from an index.
     """
     connection.execute(_COLUMNS_OF_VIEWS).fetchall()
     (found,) = connection.execute(f"PRAGMA {'quick' if is_quick else 'integrity'}_check(1)").fetchone()
-    if found != "ok" and isinstance(connection, Connection):  # Earlier releases took a connection of sqlite3.
+    if found != "ok":
         connection.raise_read_error()
     return "" if found == "ok" else str(found)

@@ -132,10 +132,11 @@ def _page(connection: Connection, datadir: str, cutoffs: Cutoffs, after: str, ro
 
 def _purge(connection: Connection, datadir: str, cutoffs: Cutoffs, page: _Page) -> int:
     table, is_old = _ROWS[datadir][0], _is_old(connection, datadir)
-    return connection.execute(
+    connection.execute(
         f"DELETE FROM {table} WHERE deleted = 1 AND name > ? AND (? IS NULL OR name <= ?) AND {is_old}",
         (page.after, page.last, page.last, cutoffs.deleted.internal),
-    ).rowcount
+    )
+    return connection.changes()
 
 
 def _is_old(connection: Connection, datadir: str) -> str:

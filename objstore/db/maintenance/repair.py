@@ -5,8 +5,9 @@ The functions run on the event loop, and raise the errors of Database.
 
 from __future__ import annotations
 
-import sqlite3
 from functools import partial
+
+import apsw
 
 from objstore.db.database import Database, MissingStat
 from objstore.db.lost_rows import mark_lost_rows
@@ -28,8 +29,8 @@ def merge_before_audit(database: Database) -> Exception | None:
 
     try:
         database.read(read)
-    except (sqlite3.Error, ValueError, TypeError) as error:
-        if isinstance(error, sqlite3.Error) and not shows_damage(error):
+    except (apsw.Error, ValueError, TypeError) as error:
+        if isinstance(error, apsw.Error) and not shows_damage(error):
             raise
         return error
     return None
@@ -58,7 +59,7 @@ def _rebuild(database: Database, path: str, damage: str, has_peers: bool) -> str
     database.read_in_thread(shared.handles.forget, path)
     try:
         left = database.write(partial(reindex, kind=shared.kind, give_up=None if has_peers else give_up))
-    except sqlite3.Error as error:
+    except apsw.Error as error:
         if not shows_damage(error):
             raise
         left = str(error)

@@ -7,11 +7,12 @@ doc/formats/databases.md.
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+
+import apsw
 
 from objstore.db import metadata as meta
 from objstore.db.container import acknowledged
@@ -67,12 +68,12 @@ def read_snapshot(path: Path) -> Snapshot:
     try:
         with closing(Connection(path, "ro", READ_TIMEOUT_S)) as connection:
             return _read(connection, path)
-    except (sqlite3.Error, ValueError) as error:
+    except (apsw.Error, ValueError) as error:
         raise NotADatabase(f"not readable as an account's or container's .db file: {error}") from None
 
 
 def _read(connection: Connection, path: Path) -> Snapshot:
-    """Reads all tables. Raises NotADatabase, sqlite3.Error, or ValueError for malformed metadata."""
+    """Reads all tables. Raises NotADatabase, apsw.Error, or ValueError for malformed metadata."""
     connection.execute("BEGIN")  # All tables are read from one snapshot.
     tables = {row["name"] for row in _rows(connection, "sqlite_master")}
     kind = next((kind for kind, table in _STAT.items() if table in tables), None)

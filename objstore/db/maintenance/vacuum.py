@@ -30,7 +30,7 @@ _FREE_SHARE = 0.5
 def vacuum(database: Database) -> bool:
     """Shrinks a large database of which more than half is free, and returns whether it has done so.
 
-    Raises NotFound, LockTimeout, Busy, OSError or sqlite3.Error.
+    Raises NotFound, LockTimeout, Busy, OSError or apsw.Error.
     """
     files = database.files()
     if len(files) != 1 or not database.read_in_thread(is_large, files[0]):

@@ -1,6 +1,6 @@
 """Finds damage in the values of a database, which SQLite's integrity check does not examine.
 
-Each function returns the first problem or "", runs inside a transaction, and may raise sqlite3.Error. A value is
+Each function returns the first problem or "", runs inside a transaction, and may raise apsw.Error. A value is
 rejected only if no release of objstore or Swift stores it, because a false alarm would hit all replicas at once.
 """
 

@@ -7,7 +7,6 @@ doc/formats/databases.md.
 from __future__ import annotations
 
 import os
-import sqlite3
 import time
 import uuid
 from collections.abc import Callable
@@ -16,11 +15,13 @@ from functools import partial
 from itertools import count
 from typing import Any, TypeVar
 
+import apsw
+
 from objstore.core.object_row import ObjectRow
 from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db import metadata as meta
 from objstore.db.account import broker
-from objstore.db.connection import connect, identity_of, retry_while_busy
+from objstore.db.connection import connect, identity_of, is_operational, retry_while_busy
 from objstore.db.container import broker as container
 from objstore.db.container import seals, shards
 from objstore.db.container.moved import move_in
@@ -172,8 +173,8 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
             return False
         try:
             _change_file(fs, own, partial(_adopt, database))
-        except sqlite3.OperationalError:
-            if presence.is_dir(os.path.dirname(own)):
+        except apsw.Error as error:
+            if not is_operational(error) or presence.is_dir(os.path.dirname(own)):
                 raise
             return False  # The drive was removed after the check above.
         fs.make_directories(location.directory)
@@ -276,7 +277,7 @@ def _change_file(fs: Fs, path: str, change: Callable[[Connection], T]) -> T:
         connection.execute("BEGIN IMMEDIATE")
         value = change(connection)
         connection.execute("COMMIT")
-    except sqlite3.Error, OSError:
+    except apsw.Error, OSError:
         fs.unlink(path)  # A later transfer has another name, so failed ones would fill the drive.
         raise
     finally:

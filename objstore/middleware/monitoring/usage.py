@@ -8,10 +8,11 @@ successful request.
 from __future__ import annotations
 
 import logging
-import sqlite3
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+
+import apsw
 
 from objstore.config.errors import ConfigError
 from objstore.core.activity.record import S3, RequestRecord
@@ -31,7 +32,7 @@ _STORED_WAIT_S = 3.0
 _SCRAPE = "GetMetrics"
 _UNCONFIRMED_MAX = 5000
 """The most buckets that are not known to exist for which counts are held until the next save."""
-_LEDGER_ERRORS = (sqlite3.Error, Busy, OSError)
+_LEDGER_ERRORS = (apsw.Error, Busy, OSError)
 _log = logging.getLogger("objstore.usage")
 
 

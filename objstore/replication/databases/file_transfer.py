@@ -12,11 +12,12 @@
 from __future__ import annotations
 
 import os
-import sqlite3
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
+
+import apsw
 
 from objstore.db.connection import Busy
 from objstore.db.database import Database, Databases
@@ -75,7 +76,7 @@ class DatabaseFileSender:
                 if isinstance(response, CallSucceeded)
                 else response
             )
-        except (OSError, sqlite3.Error, Busy) as error:
+        except (OSError, apsw.Error, Busy) as error:
             return NodeFailure(f"cannot take a snapshot of {path}: {error}")
         finally:
             threads.release(device, held.close)

@@ -11,11 +11,12 @@ An incomplete replica cannot do that alone (healing.py).
 from __future__ import annotations
 
 import logging
-import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
+
+import apsw
 
 from objstore.core.errors import BadRequest, Damaged, DomainError, NotFound
 from objstore.core.names import BackendPath
@@ -143,7 +144,7 @@ class DatabaseRepairHandlers:
     def _repair_in_background(self, database: Database, node: ReplicaLocation, partition: str) -> None:
         try:
             self._push_database(database, self._state(database), node, partition)
-        except (DomainError, OSError, sqlite3.Error) as error:
+        except (DomainError, OSError, apsw.Error) as error:
             _log.warning("hash=%s problem=%s: left to the replicator", database.location.hash, error)
         finally:
             self._in_background.discard((database, node.id))
@@ -232,7 +233,7 @@ class DatabaseRepairHandlers:
             if not (loss := losses.inspect(database)):
                 return self._push_whole(database, node, partition) and not losses.inspect(database)
             result = DatabaseHealer(self.sender.peers).backfill(database, loss, self.node.ring.current, node)
-        except (DomainError, OSError, sqlite3.Error) as error:
+        except (DomainError, OSError, apsw.Error) as error:
             _log.warning("hash=%s problem=%s: backfill failed", database.location.hash, error)
             return False
         if result is Refill.NO_SOURCE:
@@ -248,7 +249,7 @@ class DatabaseRepairHandlers:
             fate = self._push_database(database, state, node, str(partition), is_peer_marked=is_peer_marked)
         except NotFound:
             return True
-        except (DomainError, OSError, sqlite3.Error) as error:
+        except (DomainError, OSError, apsw.Error) as error:
             location = database.location
             _log.warning("hash=%s device=%r problem=%s: backfill failed", location.hash, location.device, error)
             return False

@@ -27,7 +27,7 @@ _COPIES = (".tmp", ".tmp-journal")
 def remove_unchanged(database: Database, fingerprint: tuple[object, ...]) -> bool:
     """Durably removes a database if its LocalState.fingerprint still matches. Returns False if it has changed.
 
-    Raises LockTimeout, OSError or sqlite3.Error.
+    Raises LockTimeout, OSError or apsw.Error.
     """
     location, fs = database.location, database.shared.fs
 

@@ -27,7 +27,6 @@ from __future__ import annotations
 
 import logging
 import math
-import sqlite3
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -36,6 +35,8 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import ClassVar, Protocol
+
+import apsw
 
 from objstore.consistency.sync_state import STALE_PARTITIONS
 from objstore.core.change_tokens import UNSTABLE
@@ -407,7 +408,7 @@ class DatabaseReplicator:
                     counts[
                         "healed" if healer.heal(database, ring, None if here is None else here.id) else "incomplete"
                     ] += 1
-            except (DomainError, OSError, sqlite3.Error) as error:
+            except (DomainError, OSError, apsw.Error) as error:
                 self.logger.warning("hash=%s device=%r problem=%s: not healed", location.hash, job.device, error)
                 counts[FAILURES] += 1
         return dict(counts)
@@ -516,7 +517,7 @@ class DatabaseReplicator:
         except Corrupt:
             counts["quarantined"] += 1  # The other replicas restore the database.
             counts[FAILURES] += 1
-        except (DomainError, OSError, sqlite3.Error) as error:
+        except (DomainError, OSError, apsw.Error) as error:
             self.logger.warning("hash=%s device=%r problem=%s: database skipped", location.hash, location.device, error)
             counts[FAILURES] += 1
         return dict(counts)

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import math
 import os
-import sqlite3
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+
+import apsw
 
 from objstore.core.errors import DomainError
 from objstore.db import on_disk
@@ -118,7 +119,7 @@ class SummaryReader:
         unbuilt = self._databases.threads.read(device_path, rows.unbuilt)
         for start in range(0, len(unbuilt), BUILT_AT_ONCE):
             if self._clock.monotonic() < until_s:
-                with suppress(DomainError, OSError, sqlite3.Error):
+                with suppress(DomainError, OSError, apsw.Error):
                     build_together(self._databases, unbuilt[start : start + BUILT_AT_ONCE])
 
     def _merge(self, locations: Sequence[Location]) -> None:
@@ -126,7 +127,7 @@ class SummaryReader:
         for location in locations:
             if self._clock.monotonic() < until_s:
                 # The database then has no summary, and the full exchange reports the error.
-                with suppress(DomainError, OSError, sqlite3.Error):
+                with suppress(DomainError, OSError, apsw.Error):
                     merge_pending(Database(self._databases, location))
 
     # The following methods run in a native thread.

@@ -31,6 +31,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import apsw
+
 from objstore.core.errors import DeviceUnavailable
 from objstore.runtime import green
 from objstore.runtime.disk import failed_drives, wake_stamps
@@ -147,8 +149,7 @@ class DriveBreaker:
     def _note_error(self, error: BaseException | None) -> None:
         if error is None:
             return
-        is_sqlite_io = getattr(error, "sqlite_errorname", "").startswith(("SQLITE_IOERR", "SQLITE_CANTOPEN"))
-        if is_sqlite_io or _is_fault(error) or isinstance(error, DeviceUnavailable):
+        if _is_fault(error) or isinstance(error, apsw.IOError | apsw.CantOpenError | DeviceUnavailable):
             self.suspect()
 
     def _keep_ticking(self) -> None:

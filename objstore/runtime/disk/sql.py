@@ -1,7 +1,10 @@
-"""The SQLite library for databases on drives: APSW, behind the interface of sqlite3.
+"""The connection and the cursor of APSW for databases on drives, with the rules for page checksums.
 
 APSW has its own copy of SQLite, with the extension for page checksums. Two copies in one process break each other's
-locks, so no other code may open these files with sqlite3. All errors are those of sqlite3, with their codes.
+locks, so no other code may open these files with sqlite3.
+
+The result code of an apsw.Error decides whether a file is quarantined, so Connection._fail() corrects the errors of a
+statement that would mislead that decision.
 
 A page with a wrong checksum raises SQLITE_IOERR_DATA. Any SQLite can write to such a file, but leaves the checksums as
 they were. The header then names another writer, and the file is marked as having no checksums instead of being damaged.
@@ -11,13 +14,10 @@ from __future__ import annotations
 
 import errno
 import os
-import sqlite3
-import time
 import traceback
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
-from itertools import islice
-from typing import Any, NoReturn, Self
+from typing import TYPE_CHECKING, Any, NoReturn, Self, cast
 from urllib.parse import quote
 
 import apsw
@@ -39,30 +39,23 @@ _MODES = {
     "rw": apsw.SQLITE_OPEN_READWRITE,
     "rwc": apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE,
 }
-_CLASSES: dict[int, type[sqlite3.Error]] = {
-    sqlite3.SQLITE_CORRUPT: sqlite3.DatabaseError,
-    sqlite3.SQLITE_NOTADB: sqlite3.DatabaseError,
-    sqlite3.SQLITE_CONSTRAINT: sqlite3.IntegrityError,
-    sqlite3.SQLITE_MISMATCH: sqlite3.IntegrityError,
-    sqlite3.SQLITE_TOOBIG: sqlite3.DataError,
-    sqlite3.SQLITE_MISUSE: sqlite3.ProgrammingError,
-}
-"""The class for each primary result code, if it is not OperationalError."""
-_MESSAGES = {WRONG_CHECKSUM: "a page has a wrong checksum", sqlite3.SQLITE_FULL: "database or disk is full"}
+_MESSAGES = {WRONG_CHECKSUM: "a page has a wrong checksum", apsw.SQLITE_FULL: "database or disk is full"}
 """The texts that replace those of APSW, which has none for a failed step of a backup."""
+_IS_CORRECTED = "is_corrected"
+"""The attribute that marks an error whose code is final."""
 _INCONSISTENT = "the header has a wrong count of reserved bytes"
 _READ_ERRNOS = frozenset({errno.EIO, errno.ENXIO, errno.ERANGE})
 """The errors of a read that SQLite reports as a malformed database."""
 
 
-class Connection:
+class Connection(apsw.Connection):
     """A connection in autocommit mode, which any thread may use, one at a time.
 
     mode: "ro", "rw", "rwc" to create a missing file, or "immutable" to read without locks and without a journal.
     timeout_s: How long a statement waits for a lock.
     """
 
-    __slots__ = ("_native", "_reserved_bytes", "_is_closing", "__weakref__")
+    __slots__ = ("_reserved_bytes", "_is_closing")
 
     def __init__(self, path: str | os.PathLike[str], mode: str = "rw", timeout_s: float = 0.0) -> None:
         self._reserved_bytes: int | None = None
@@ -70,126 +63,46 @@ class Connection:
         name = os.fspath(path)
         name = f"./{name}" if name.startswith("file:") else name  # URIs are allowed only for VACUUM INTO.
         location = f"file:{quote(name)}?immutable=1" if mode == "immutable" else name
+        super().__init__(location, _MODES[mode] | apsw.SQLITE_OPEN_URI, CHECKSUM_VFS)
         try:
-            self._native = apsw.Connection(location, _MODES[mode] | apsw.SQLITE_OPEN_URI, CHECKSUM_VFS)
-        except apsw.Error as error:
-            raise _translated(error) from None
-        try:
+            self.cursor_factory = Cursor
             # Otherwise SQLite plans a query again whenever a bound or a limit has another value.
-            self._native.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
+            self.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
             if timeout_s:
-                self._native.set_busy_timeout(int(timeout_s * 1000))
+                self.set_busy_timeout(int(timeout_s * 1000))
             self._check_file(name)
         except BaseException:
             self.close()
             raise
 
-    def execute(self, statement: str, parameters: Parameters = (), /) -> Cursor:
-        try:
-            return Cursor(self, self._native.execute(statement, parameters))
-        except Exception as error:
-            self._fail(error)
+    if TYPE_CHECKING:  # APSW's annotations do not follow cursor_factory.
 
-    def executemany(self, statement: str, rows: Iterable[Parameters], /) -> Cursor:
-        try:
-            return Cursor(self, self._native.executemany(statement, rows))
-        except Exception as error:
-            self._fail(error)
+        def execute(self, statements: str, bindings: Parameters | None = None, **options: Any) -> Cursor: ...
 
-    def executescript(self, script: str, /) -> Cursor:
-        self.commit()
-        cursor = Cursor(self, self._call(self._native.execute, script))
-        cursor.fetchall()  # APSW pauses at each statement that returns a row.
-        return cursor
+        def executemany(self, statements: str, sequenceofbindings: Iterable[Parameters], **options: Any) -> Cursor: ...
 
-    def cursor(self) -> Cursor:
-        return Cursor(self, self._call(self._native.cursor))
-
-    @property
-    def in_transaction(self) -> bool:
-        try:
-            return self._native.in_transaction
-        except apsw.Error as error:
-            self._fail(error)
-
-    @property
-    def total_changes(self) -> int:
-        return int(self._call(self._native.total_changes))
-
-    def commit(self) -> None:
-        if self.in_transaction:
-            self.execute("COMMIT")
-
-    def rollback(self) -> None:
-        if self.in_transaction:
-            self.execute("ROLLBACK")
-
-    def close(self) -> None:
+    def close(self, force: bool = True) -> None:
         if self._is_closing:
             return  # Another thread is using the connection without the GIL, so it must not be freed.
         self._is_closing = True
         try:
-            release_files(self._native)
-            self._call(self._native.close, True)
+            release_files(self)
+            super().close(force)
         finally:
             self._is_closing = False
 
-    def __enter__(self) -> Self:
-        return self
+    def roll_back(self) -> None:
+        """Ends the transaction, unless an error has already ended it."""
+        if self.in_transaction:
+            self.execute("ROLLBACK")
 
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if kind is None:
-            self.commit()
-        else:
-            self.rollback()
-
-    def create_function(
-        self, name: str, argument_count: int, function: Callable[..., Any], *, deterministic: bool = False
-    ) -> None:
-        self._native.create_scalar_function(name, function, argument_count, deterministic=deterministic)
-
-    def set_progress_handler(self, handler: Callable[[], Any] | None, step_count: int) -> None:
-        self._native.set_progress_handler(handler and (lambda: bool(handler())), step_count)
-
-    def set_trace_callback(self, callback: Callable[[str], object] | None) -> None:
-        def trace(cursor: apsw.Cursor, statement: str, parameters: object) -> bool:
-            assert callback is not None
-            callback(cursor.expanded_sql)
-            return True
-
-        self._native.exec_trace = None if callback is None else trace
-
-    def backup(
-        self,
-        target: Connection | sqlite3.Connection,
-        *,
-        pages: int = -1,
-        progress: Callable[[int, int, int], object] | None = None,
-        name: str = "main",
-        sleep: float | None = 0.25,
-    ) -> None:
-        """Copies all pages to another database. With sleep=None, it raises instead of waiting for a lock."""
-        if isinstance(target, sqlite3.Connection):
-            with closing(sqlite3.connect(":memory:")) as copy:
-                copy.deserialize(self._call(self._native.serialize, name))
-                return copy.backup(target, pages=pages, progress=progress, sleep=sleep or 0.0)
+    def copy_to(self, target: Connection) -> None:
+        """Copies all pages to another database. It does not wait for a lock."""
         try:
-            with target._native.backup("main", self._native, name) as backup:
-                while not backup.done:
-                    try:
-                        status = sqlite3.SQLITE_DONE if backup.step(pages or -1) else sqlite3.SQLITE_OK
-                    except apsw.BusyError, apsw.LockedError:
-                        if sleep is None:
-                            raise
-                        status = sqlite3.SQLITE_BUSY
-                        time.sleep(sleep)
-                    if progress is not None:
-                        progress(status, backup.remaining, backup.page_count)
+            with target.backup("main", self, "main") as backup:
+                backup.step()
         except apsw.Error as error:
             self._fail(error)
-
-    def serialize(self, name: str) -> bytes:
-        return bytes(self._call(self._native.serialize, name))
 
     def page_format(self) -> PageFormat:
         header = self._header()
@@ -197,7 +110,7 @@ class Connection:
 
     def enable_checksums(self) -> None:
         """Makes an empty database one with checksums. This writes page 1, without which no page would get one."""
-        self._native.reserve_bytes("main", sql_header.CHECKSUM_BYTES)
+        self.reserve_bytes("main", sql_header.CHECKSUM_BYTES)
         self._reserved_bytes = sql_header.CHECKSUM_BYTES
         self.execute(f"PRAGMA application_id = {sql_header.checksums_id(VERSION)}")
 
@@ -207,23 +120,23 @@ class Connection:
 
     def check_reserved_bytes(self) -> None:
         """Raises if SQLite has read another count of reserved bytes since the file was opened."""
-        if self._reserved_bytes not in (None, self._native.reserve_bytes()):
-            raise error_with(sqlite3.SQLITE_CORRUPT, _INCONSISTENT)
+        if self._reserved_bytes not in (None, self.reserve_bytes()):
+            raise error_with(apsw.SQLITE_CORRUPT, _INCONSISTENT)
 
     def raise_read_error(self) -> None:
         """Raises SQLITE_IOERR_READ if the drive has failed a read. SQLite would blame the file's contents."""
         from ctypes import addressof, c_int  # Only a failure needs this module.
 
         number = c_int()
-        self._native.file_control("main", apsw.SQLITE_FCNTL_LAST_ERRNO, addressof(number))
+        self.file_control("main", apsw.SQLITE_FCNTL_LAST_ERRNO, addressof(number))
         if number.value in _READ_ERRNOS:
-            raise error_with(sqlite3.SQLITE_IOERR_READ, f"disk I/O error: {os.strerror(number.value)}")
+            raise error_with(apsw.SQLITE_IOERR_READ, f"disk I/O error: {os.strerror(number.value)}")
 
     def _header(self) -> FileHeader | None:
         """Needs no lock, because SQLite changes the fields of a FileHeader by one small write."""
-        if not self._native.filename:
+        if not self.filename:
             return None
-        return sql_header.parse(self._call(self._native.read, "main", 0, 0, sql_header.HEADER_BYTES)[1])
+        return sql_header.parse(self.read("main", 0, 0, sql_header.HEADER_BYTES)[1])
 
     def _check_file(self, path: str) -> None:
         """Finds the damage that the extension overlooks, and stops the verification of checksums that are not kept."""
@@ -231,7 +144,7 @@ class Connection:
             return
         self._reserved_bytes = header.reserved_bytes
         if not header.is_consistent:
-            raise error_with(sqlite3.SQLITE_CORRUPT, _INCONSISTENT)
+            raise error_with(apsw.SQLITE_CORRUPT, _INCONSISTENT)
         self._stops_verifying(header)
         with suppress(FileNotFoundError):
             if header.page_bytes and os.stat(path).st_size % header.page_bytes:
@@ -241,161 +154,143 @@ class Connection:
         """SQLite would fill a short last page with zeros. The lock excludes a writer that is extending the file."""
         self.execute("BEGIN")
         (page_count,) = self.execute("PRAGMA page_count").fetchone()
-        is_complete, _ = self._call(self._native.read, "main", 0, page_count * header.page_bytes - 1, 1)
+        is_complete, _ = self.read("main", 0, page_count * header.page_bytes - 1, 1)
         self.execute("COMMIT")
         if not is_complete:
-            raise error_with(sqlite3.SQLITE_CORRUPT, "the file ends within a page")
+            raise error_with(apsw.SQLITE_CORRUPT, "the file ends within a page")
 
     def _stops_verifying(self, header: FileHeader) -> bool:
         """Switches the verification off if the checksums are suspended, or must be. Returns whether it has."""
         is_suspended = header.page_format is PageFormat.SUSPENDED
         if not is_suspended and not (header.page_format is PageFormat.CHECKSUMS and header.has_other_writer(VERSION)):
             return False
-        native = self._native
         if not is_suspended:
             with suppress(apsw.Error):
-                native.read("main", 0, 0, header.page_bytes)
+                self.read("main", 0, 0, header.page_bytes)
                 return False  # That writer had the extension too.
-        native.execute("PRAGMA checksum_verification = OFF")
+        self._run("PRAGMA checksum_verification = OFF")
         if is_suspended:
             return True
         try:
             # The statement stays open, so that its lock excludes writers until page 1 has been read.
-            with closing(native.execute("PRAGMA page_count")):
-                first = native.read("main", 0, 0, header.page_bytes)[1]
-            is_stale = not native.execute("SELECT verify_checksum(?)", (first,)).get
-            if is_stale and not native.readonly("main"):
-                if native.in_transaction:
-                    native.execute("ROLLBACK")
-                native.execute(f"PRAGMA application_id = {sql_header.SUSPENDED_ID}")
+            with closing(self._run("PRAGMA page_count")):
+                first = self.read("main", 0, 0, header.page_bytes)[1]
+            is_stale = not self._run("SELECT verify_checksum(?)", (first,)).get
+            if is_stale and not self.readonly("main"):
+                if self.in_transaction:
+                    self._run("ROLLBACK")
+                self._run(f"PRAGMA application_id = {sql_header.SUSPENDED_ID}")
         except (apsw.Error, UnicodeDecodeError) as error:
-            native.execute("PRAGMA checksum_verification = ON")
-            raise _translated(error) from error
+            self._run("PRAGMA checksum_verification = ON")
+            raise _corrected(error) from None
         if not is_stale:
-            native.execute("PRAGMA checksum_verification = ON")
+            self._run("PRAGMA checksum_verification = ON")
         return is_stale
 
-    def _call(self, method: Callable[..., Any], *arguments: object) -> Any:
-        try:
-            return method(*arguments)
-        except Exception as error:
-            self._fail(error)
+    def _run(self, statement: str, parameters: Parameters = ()) -> apsw.Cursor:
+        """Works like execute(), but its errors do not lead back to _fail()."""
+        return apsw.Cursor(self).execute(statement, parameters)
 
     def _fail(self, error: Exception) -> NoReturn:
-        translated = _translated(error)
-        if translated is error:
-            raise error
-        code = getattr(translated, "sqlite_errorcode", None)
-        if code == sqlite3.SQLITE_CORRUPT:
+        """Raises the error of a statement, or another one if SQLite or APSW has named the wrong cause."""
+        if _IS_CORRECTED in vars(error):
+            raise error  # It comes from another connection, which supplies the rows of executemany().
+        corrected = _corrected(error)
+        code = result_code(corrected) if isinstance(corrected, apsw.Error) else None
+        if code == apsw.SQLITE_CORRUPT:
             self.raise_read_error()
         elif code == WRONG_CHECKSUM and (header := self._header()) and self._stops_verifying(header):
             # Callers already repeat a transaction that has met a lock.
-            raise error_with(sqlite3.SQLITE_BUSY, "another program has changed the database") from error
-        raise translated from error
+            raise error_with(apsw.SQLITE_BUSY, "another program has changed the database") from error
+        raise corrected
 
 
-class Cursor:
-    """The rows of a statement. The statement keeps its lock until the cursor is exhausted, closed or discarded."""
+class Cursor(apsw.Cursor):
+    """Passes each error to its connection. A statement keeps its lock until it is exhausted, closed or discarded."""
 
-    arraysize = 1
+    __slots__ = ()
+    connection: Connection
 
-    def __init__(self, connection: Connection, native: apsw.Cursor) -> None:
-        self.connection = connection
-        self._native = native
+    def execute(self, statements: str, bindings: Parameters | None = None, **options: Any) -> Self:
+        try:
+            super().execute(statements, bindings, **options)
+        except Exception as error:
+            self.connection._fail(error)
+        return self
+
+    def executemany(self, statements: str, sequenceofbindings: Iterable[Parameters], **options: Any) -> Self:
+        try:
+            super().executemany(statements, sequenceofbindings, **options)
+        except Exception as error:
+            self.connection._fail(error)
+        return self
 
     def fetchone(self) -> Any:
         try:
-            return self._native.fetchone()
+            return super().fetchone()
         except Exception as error:
             self.connection._fail(error)
 
     def fetchall(self) -> list[Any]:
         try:
-            return self._native.fetchall()
+            return list(iter(super().fetchone, None))  # APSW's method would go through __iter__().
         except Exception as error:
             self.connection._fail(error)
 
-    def fetchmany(self, size: int | None = None) -> list[Any]:
-        return list(islice(self, self.arraysize if size is None else size))
-
-    def __iter__(self) -> Iterator[Any]:
+    def __iter__(self) -> Iterator[Any]:  # type: ignore[override]
         try:
-            yield from islice(self._native, None)  # Without islice(), a loop that ends early would close the cursor.
+            yield from iter(super().fetchone, None)
         except Exception as error:
             self.connection._fail(error)
 
     def __next__(self) -> Any:
         return next(iter(self))
 
-    def execute(self, statement: str, parameters: Parameters = (), /) -> Self:
-        return self._run(self.connection.execute, statement, parameters)
-
-    def executemany(self, statement: str, rows: Iterable[Parameters], /) -> Self:
-        return self._run(self.connection.executemany, statement, rows)
-
-    def executescript(self, script: str, /) -> Self:
-        return self._run(self.connection.executescript, script)
-
-    def _run(self, method: Callable[..., Cursor], *arguments: object) -> Self:
-        self.close()
-        self._native = method(*arguments)._native
-        return self
-
     @property
-    def rowcount(self) -> int:
-        """The number of rows that the connection's latest statement has changed."""
-        return self.connection._native.changes()
-
-    @property
-    def lastrowid(self) -> int:
-        return self.connection._native.last_insert_rowid()
-
-    @property
-    def description(self) -> tuple[tuple[Any, ...], ...] | None:
+    def get(self) -> Any:
         try:
-            return self._native.description or None
-        except apsw.ExecutionCompleteError:
-            return None
-
-    def close(self) -> None:
-        self._native.close(True)
+            return super().get
+        except Exception as error:
+            self.connection._fail(error)
 
 
 def add_checksums(pages: Iterable[bytes]) -> Iterator[bytearray]:
-    """Yields the pages of a database with their checksums. Page 1 must come first. Raises sqlite3.Error.
+    """Yields the pages of a database with their checksums. Page 1 must come first. Raises apsw.Error.
 
     The extension puts a checksum into the buffer that it writes. Its file is not on a drive, because APSW holds the
     GIL during that write.
     """
+    file = apsw.VFSFile(CHECKSUM_VFS, os.devnull, [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_READWRITE, 0])
     try:
-        file = apsw.VFSFile(CHECKSUM_VFS, os.devnull, [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_READWRITE, 0])
-        try:
-            for number, page in enumerate(map(bytearray, pages)):
-                file.xWrite(page, number * len(page))
-                yield page
-        finally:
-            file.xClose()
-    except apsw.Error as error:
-        raise _translated(error) from error
+        for number, page in enumerate(map(bytearray, pages)):
+            file.xWrite(page, number * len(page))
+            yield page
+    finally:
+        file.xClose()
 
 
-def error_with(code: int, message: str) -> sqlite3.Error:
-    """Returns the error that sqlite3 would raise for an extended result code."""
-    error = _CLASSES.get(code & 0xFF, sqlite3.OperationalError)(message)
-    error.sqlite_errorcode = code
-    error.sqlite_errorname = str(apsw.mapping_extended_result_codes.get(code) or apsw.mapping_result_codes.get(code))
+def result_code(error: apsw.Error) -> int:
+    """Returns the extended result code. APSW's own errors, such as that of a closed connection, count as misuse."""
+    codes = (getattr(error, name, 0) for name in ("extendedresult", "result"))
+    return next((code for code in codes if code > 0), apsw.SQLITE_MISUSE)
+
+
+def error_with(code: int, message: str) -> apsw.Error:
+    """Returns the error for an extended result code."""
+    error = cast(apsw.Error, apsw.exception_for(code))
+    error.args = (message,)
+    setattr(error, _IS_CORRECTED, True)
     return error
 
 
-def _translated(error: Exception) -> Exception:
-    """Returns the error of sqlite3 for one that a call of APSW has raised, or the same if it is the caller's own."""
+def _corrected(error: Exception) -> Exception:
+    """Returns an apsw.Error for a failure that the file has caused, and the same error if it is the caller's own."""
     if isinstance(error, apsw.Error):
-        code = getattr(error, "extendedresult", 0)
-        code = code if code > 0 else getattr(error, "result", 0)
-        message = _MESSAGES.get(code) or str(error)
-        return error_with(code if code > 0 else sqlite3.SQLITE_MISUSE, message)
+        error.args = (_MESSAGES.get(result_code(error)) or str(error),)
+        setattr(error, _IS_CORRECTED, True)
+        return error
     if isinstance(error, UnicodeDecodeError):
-        return error_with(sqlite3.SQLITE_CORRUPT, "the database contains text that is not UTF-8")
+        return error_with(apsw.SQLITE_CORRUPT, "the database contains text that is not UTF-8")
     if any(frame.f_code.co_name.startswith("user-defined") for frame, _ in traceback.walk_tb(error.__traceback__)):
-        return error_with(sqlite3.SQLITE_ERROR, f"user-defined function raised exception: {error!r}")
+        return error_with(apsw.SQLITE_ERROR, f"user-defined function raised exception: {error!r}")
     return error

@@ -23,7 +23,6 @@ from __future__ import annotations
 
 import errno
 import os
-import sqlite3
 import time
 import weakref
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -33,10 +32,12 @@ from itertools import chain
 from typing import Any, NamedTuple, TypeVar
 from zlib import crc32
 
+import apsw
+
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.finalizers import finalize
-from objstore.runtime.disk.sql import Connection
+from objstore.runtime.disk.sql import Connection, result_code
 from objstore.storage.packed.rows import fingerprint
 from objstore.storage.packed.sums import EMPTY, SumChanges, Sums
 from objstore.storage.packed.tail import LogTail
@@ -76,10 +77,10 @@ _WRITE = ("PRAGMA cache_size = -1024", "PRAGMA synchronous = FULL")
 """Compaction relies on a checkpoint, so a power failure must not undo one. A reader may checkpoint when it closes."""
 _EXCLUSIVE = ("PRAGMA locking_mode = EXCLUSIVE", *_READ)
 _BUSY_S = 2.0
-_NO_SPACE = ("SQLITE_FULL", "SQLITE_IOERR_SHMSIZE", "SQLITE_IOERR_SHMOPEN")
-_ENVIRONMENT = ("SQLITE_IOERR", "SQLITE_BUSY", "SQLITE_LOCKED", "SQLITE_READONLY", "SQLITE_NOMEM", "SQLITE_PROTOCOL")
+_NO_SPACE = (apsw.SQLITE_FULL, apsw.SQLITE_IOERR_SHMSIZE, apsw.SQLITE_IOERR_SHMOPEN)
+_ENVIRONMENT = (apsw.IOError, apsw.BusyError, apsw.LockedError, apsw.ReadOnlyError, apsw.NoMemError, apsw.ProtocolError)
 """The errors that say nothing about the content of the database, except for those of a bad page."""
-_BAD_PAGE = ("SQLITE_IOERR_DATA", "SQLITE_IOERR_READ", "SQLITE_IOERR_CORRUPTFS")
+_BAD_PAGE = (apsw.SQLITE_IOERR_DATA, apsw.SQLITE_IOERR_READ, apsw.SQLITE_IOERR_CORRUPTFS)
 _PAGE_BYTES_MIN = 4096
 _SETTLED_S = 2.0
 """After this time without a change, the next one is certain to give the file another modification time."""
@@ -171,7 +172,7 @@ class Index:
         index = cls.open(path, is_writer=True, is_new=True)
         try:
             index._connection.enable_checksums()
-        except sqlite3.Error as error:
+        except apsw.Error as error:
             raise index._failure(error) from None
         index._all("PRAGMA journal_mode = WAL")
         with index._transaction("IMMEDIATE"):
@@ -190,7 +191,7 @@ class Index:
             row: bytes = found[0][0]
             if crc32(key + row) == found[0][1]:
                 return row
-        except (sqlite3.Error, TypeError) as error:
+        except (apsw.Error, TypeError) as error:
             raise self._failure(error) from None
         raise self._failure("a row does not match its checksum")
 
@@ -418,7 +419,7 @@ class Index:
     def _all(self, statement: str, parameters: Sequence[object] = ()) -> list[Any]:
         try:
             return self._execute(statement, parameters).fetchall()
-        except sqlite3.Error as error:
+        except apsw.Error as error:
             raise self._failure(error) from None
 
     def _failure(self, cause: object) -> OSError:
@@ -537,17 +538,17 @@ def _connect(path: str, mode: str, pragmas: Sequence[str]) -> Connection:
             for pragma in pragmas:
                 connection.execute(pragma).fetchall()
             on_error.pop_all()
-    except sqlite3.Error as error:
+    except apsw.Error as error:
         raise _translated(path, error) from None
     return connection
 
 
 def _translated(path: str, cause: object) -> OSError:
-    code = getattr(cause, "sqlite_errorname", "")
-    cannot_open = code.startswith("SQLITE_CANTOPEN") and presence.exists(path)
+    code = result_code(cause) if isinstance(cause, apsw.Error) else None
+    cannot_open = isinstance(cause, apsw.CantOpenError) and presence.exists(path)
     if code in _NO_SPACE or (cannot_open and is_exhausted(path)):
         return OSError(errno.ENOSPC, str(cause), path)
-    if (code.startswith(_ENVIRONMENT) and code not in _BAD_PAGE) or cannot_open:
+    if (isinstance(cause, _ENVIRONMENT) and code not in _BAD_PAGE) or cannot_open:
         return OSError(errno.EIO, str(cause), path)
     return IndexDamaged(path, cause)
 
@@ -557,7 +558,7 @@ def wait_for_sqlite() -> None:
 
     Call it before taking a lock under which an index is opened. The lock then stays free for the other processes.
     """
-    with suppress(sqlite3.Error):
+    with suppress(apsw.Error):
         Connection(os.devnull, "ro").close()
 
 

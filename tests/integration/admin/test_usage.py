@@ -3,8 +3,8 @@
 import os
 import time
 from contextlib import suppress
-from sqlite3 import Error
 
+import apsw
 import pytest
 
 from objstore.admin.fan_out import NodeResponses
@@ -41,7 +41,7 @@ def test_a_damaged_ledger_is_noted_in_the_periods_that_began_before(directory):
     directory.usage_ledger.parent.mkdir(exist_ok=True)
     directory.usage_ledger.write_bytes(b"damaged" * 1000)
     os.utime(directory.usage_ledger, (time.time() - 3 * 86_400,) * 2)
-    with suppress(Error):
+    with suppress(apsw.Error):
         UsageLedger(directory.usage_ledger).add(0, {}, (), 10)
     assert "requests to this node until" in notes(directory) and notes(directory, "today") == ""
 

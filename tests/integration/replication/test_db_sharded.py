@@ -49,10 +49,9 @@ def make_fresh(broker):
     fresh = f"{location.directory}/{location.hash}_{EPOCH}.db"
     snapshot(old, fresh)
     with contextlib.closing(Connection(fresh)) as connection:
-        connection.create_function("chexor", 3, chexor)
+        connection.create_scalar_function("chexor", chexor, 3)
         connection.execute("DELETE FROM object")
         connection.execute("UPDATE container_info SET id = 'fresh-id'")
-        connection.commit()
 
 
 def test_a_container_is_found_while_the_sharder_removes_its_retiring_file(containers, monkeypatch):

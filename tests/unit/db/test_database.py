@@ -4,7 +4,6 @@ import errno
 import gc
 import json
 import os
-import sqlite3
 import subprocess
 import sys
 import threading
@@ -12,6 +11,7 @@ import time
 from contextlib import closing
 from pathlib import Path
 
+import apsw
 import pytest
 
 from objstore.core.errors import Corrupt, InsufficientStorage, LockTimeout, NotFound
@@ -22,7 +22,7 @@ from objstore.db.database import Database
 from objstore.db.pending import records
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.disk.sql import Connection
+from objstore.runtime.disk.sql import Connection, error_with
 from objstore.runtime.process.idle import IDLE_RESOURCES
 from tests.support.databases import (
     NOW,
@@ -114,7 +114,7 @@ def test_a_database_that_may_only_be_read_takes_nothing(tmp_path):
     broker = make_container(tmp_path)
 
     def write(connection):
-        raise _said(sqlite3.SQLITE_READONLY, "attempt to write a readonly database")
+        raise error_with(apsw.SQLITE_READONLY, "attempt to write a readonly database")
 
     with pytest.raises(InsufficientStorage, match="sda1"):
         broker.database.write(write)
@@ -132,12 +132,6 @@ def test_a_journal_that_cannot_be_created_is_a_failure_of_the_drive(tmp_path):
         broker.database.write(lambda connection: None)
     journal.unlink()
     assert names(broker) == ["o"]
-
-
-def _said(code, text):
-    error = sqlite3.OperationalError(text)
-    error.sqlite_errorcode = code
-    return error
 
 
 def test_row_is_on_disk_when_add_returns(tmp_path):
@@ -286,7 +280,7 @@ def is_held(path):
     connection = Connection(path)
     try:
         connection.execute("BEGIN IMMEDIATE")
-    except sqlite3.OperationalError:
+    except apsw.BusyError:
         return True
     else:
         connection.execute("ROLLBACK")
@@ -441,10 +435,6 @@ def execute(path, *statements):
     connection.close()
 
 
-needs_drop_column = pytest.mark.skipif(sqlite3.sqlite_version_info < (3, 35), reason="SQLite 3.35 has DROP COLUMN")
-
-
-@needs_drop_column
 def test_container_of_before_policies_is_migrated_and_keeps_its_rows(tmp_path):
     broker = make_container(tmp_path)
     broker.add_many([row("a", size=3), row("b", size=4)])
@@ -468,7 +458,6 @@ def test_container_of_before_policies_is_migrated_and_keeps_its_rows(tmp_path):
     assert names(fresh) == ["a", "b", "c"]
 
 
-@needs_drop_column
 @pytest.mark.parametrize("is_changed_first", [False, True], ids=["read", "changed"])
 def test_account_of_before_policy_counts_is_migrated(tmp_path, is_changed_first):
     broker = make_account(tmp_path)

@@ -88,4 +88,4 @@ def test_plain_rows_are_written_without_calls_into_python(tmp_path):
     finally:
         sys.setprofile(None)
         connection.close()
-    assert (len(found), calls) == (2, ["execute", "__init__", "fetchall"])
+    assert (len(found), calls) == (2, ["execute", "fetchall"])

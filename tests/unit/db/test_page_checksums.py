@@ -10,6 +10,7 @@ from contextlib import closing
 from itertools import product
 from pathlib import Path
 
+import apsw
 import pytest
 
 from objstore.container.template import ContainerTemplate
@@ -103,7 +104,7 @@ def test_a_flipped_bit_in_any_page_fails_the_audit_and_never_changes_a_row(tmp_p
         assert audit(path, "containers").damage, offset
         try:
             assert contents(path) == expected
-        except sqlite3.Error as error:
+        except apsw.Error as error:
             assert is_corrupt(error)
         flip(path, offset)
 
@@ -113,7 +114,7 @@ def test_damage_to_the_header_is_detected(tmp_path):
     path = path_of(filled(tmp_path, 3))
     for offset, mask in product(range(96), (1, 8, 128)):
         flip(path, offset, mask)
-        with pytest.raises(sqlite3.Error) as caught:
+        with pytest.raises(apsw.Error) as caught:
             contents(path)
         assert is_corrupt(caught.value), (offset, mask)
         flip(path, offset, mask)
@@ -172,7 +173,7 @@ def test_no_copy_certifies_a_damaged_page(tmp_path, monkeypatch, large_bytes):
     assert received_file_problem(path, SECRETS, broker.database.location.hash)
     try:
         snapshot(path, copy)
-    except sqlite3.Error as error:
+    except apsw.Error as error:
         assert is_corrupt(error)
     else:
         assert copy_problem(copy)
@@ -281,14 +282,6 @@ def test_a_write_through_sqlite3_ends_the_checksums_and_loses_nothing(tmp_path, 
     assert broker.info().object_count == 351
     assert not has_checksums(path) and not audit(path, "containers").damage
     assert vacuum.add_checksums(broker.database, path, identity_of(path)) and is_protected(path)
-
-
-def test_a_write_through_the_released_connect_keeps_the_checksums(tmp_path):
-    broker = filled(tmp_path)
-    with closing(connect(path := path_of(broker))) as connection, connection:
-        connection.cursor().execute("BEGIN IMMEDIATE")
-        merge_object_rows(connection, [row("new")])
-    assert is_protected(path) and broker.info().object_count == 301
 
 
 def test_a_file_from_another_version_of_apsw_is_still_verified(tmp_path, monkeypatch):

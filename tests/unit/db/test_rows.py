@@ -33,8 +33,13 @@ def test_many_rows_are_counted_as_single_ones_are(tmp_path):
 def test_merges_of_any_size_share_a_few_statements_and_find_every_stored_row(tmp_path):
     sizes = set()
 
+    def trace(cursor, text, values):
+        if "name IN" in text:
+            sizes.add(text.count(","))
+        return True
+
     def merge(connection):
-        connection.set_trace_callback(lambda text: "name IN" in text and sizes.add(text.count(",")))
+        connection.exec_trace = trace
         for count in (*range(1, 20), 127, 128, 129, 300, 301):
             merge_object_rows(connection, [row(f"o{number}") for number in range(count)])
         return connection.execute("SELECT count(*), max(ROWID) FROM object").fetchone()

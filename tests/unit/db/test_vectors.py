@@ -4,6 +4,7 @@ import json
 import sqlite3
 from pathlib import Path
 
+import apsw
 import pytest
 
 from objstore.core.listing import Selection
@@ -127,7 +128,7 @@ def test_triggers_do_what_those_of_the_reference_do(tmp_path, table):
                 (f"ü{number}", f"17000000{number:02d}.00000", number, number % 3 == 0, number % 2),
             )
         connection.execute("DELETE FROM object WHERE size IN (4, 7, 9)")
-        with pytest.raises(sqlite3.IntegrityError, match="UPDATE not allowed"):
+        with pytest.raises(apsw.ConstraintError, match="UPDATE not allowed"):
             connection.execute("UPDATE object SET size = 1")
         connection.execute("UPDATE container_stat SET status = 'x', put_timestamp = '5'")
         kept = "hash, status, put_timestamp" if table == "container_info" else "*"

@@ -19,12 +19,13 @@ database to them. See doc/formats/databases.md and doc/formats/servers.md.
 from __future__ import annotations
 
 import logging
-import sqlite3
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import ClassVar
+
+import apsw
 
 from objstore.config.settings import reads
 from objstore.container.account_update import update_of
@@ -250,7 +251,7 @@ class ContainerUpdater:
                 info = stat or read_stat(broker)
             except NotFound:
                 continue
-            except (DomainError, sqlite3.Error, OSError) as error:
+            except (DomainError, apsw.Error, OSError) as error:
                 counts.update(_failed(job, error))
                 continue
             if needs_report(info) or job.is_again or not self._is_ordinary(job, info):
@@ -267,7 +268,7 @@ class ContainerUpdater:
             if broker not in settled:
                 try:
                     counts.update(self.run(job))
-                except (sqlite3.Error, OSError) as error:
+                except (apsw.Error, OSError) as error:
                     counts.update(_failed(job, error))
             elif needs_report(info):
                 counts.update(("asked", "success" if settled[broker] else FAILURES))

@@ -93,7 +93,7 @@ def test_a_request_does_not_read_all_hidden_containers(broker, changed):
     steps = []
 
     def watch(connection: Connection) -> None:
-        connection.set_progress_handler(lambda: steps.append(1), 100)
+        connection.set_progress_handler(lambda: bool(steps.append(1)), 100)
 
     broker.database.read(watch)
     assert counts(broker) == ((1, 2) if changed == "b0007" else (0, 0))

@@ -203,7 +203,7 @@ def test_a_page_has_no_digest_if_it_passes_too_many_markers(database, monkeypatc
 def steps(connection, work):
     """Returns the number of instructions that SQLite executes."""
     counted = []
-    connection.set_progress_handler(lambda: counted.append(None), 1)
+    connection.set_progress_handler(lambda: bool(counted.append(None)), 1)
     work(connection)
     connection.set_progress_handler(None, 1)
     return len(counted)

@@ -38,7 +38,7 @@ def test_the_cost_does_not_depend_on_the_history(wanted):
     with closing(
         entry_rows.database(*(imported("k", number, f"id-{number}") for number in range(1, 2001)))
     ) as connection:
-        connection.set_progress_handler(lambda: steps.append(1), 100)
+        connection.set_progress_handler(lambda: bool(steps.append(1)), 100)
         assert len(found(connection, wanted)) == (wanted != "missing")
     assert len(steps) < 10
 
