@@ -55,6 +55,14 @@ class JournalRows(NamedTuple):
     size: int
     written_ns: int
 
+    @classmethod
+    def awaiting_repair(cls) -> JournalRows:
+        """The size is unknown until a repair. It counts as a new record, whose merge then makes that repair."""
+        return cls(size=1, written_ns=time.time_ns())
+
+
+_NO_ROWS = JournalRows(size=0, written_ns=0)
+
 
 @dataclass(slots=True)
 class JournalAppend:
@@ -96,6 +104,11 @@ class _State:
     has_failed_sync: bool = False
     has_witnesses: bool = False
 
+    @classmethod
+    def of_lost_file(cls) -> _State:
+        """The state of a journal that has vanished while a witness remains. Its repair marks every database."""
+        return cls(salt=b"", capacity=0, is_regular=False, has_loss=True)
+
     def is_unbuilt(self, key: str) -> bool:
         return self.unbuilt.get(_hash_in(key)) == key
 
@@ -134,10 +147,10 @@ class RowJournal:
         """Takes no lock. If the journal needs a repair, every database seems to have a new record."""
         state = self._current()
         if state is not None and not state.is_regular:
-            return JournalRows(1, time.time_ns())
+            return JournalRows.awaiting_repair()
         with self._mutex:
             rows = state and state.rows.get(_key(location))
-            return JournalRows(len(rows.data), rows.written_ns) if rows else JournalRows(0, 0)
+            return JournalRows(len(rows.data), rows.written_ns) if rows else _NO_ROWS
 
     def read_unrepaired(self, location: Location) -> bytes:
         """Returns a database's intact records, and never writes."""
@@ -279,7 +292,7 @@ class RowJournal:
             fd = os.open(self.path, os.O_RDONLY | os.O_CLOEXEC)
         except FileNotFoundError, NotADirectoryError:
             self._state = None
-            return _State(b"", 0, False, True) if self._has_witness() else None
+            return _State.of_lost_file() if self._has_witness() else None
         try:
             with self._mutex:
                 state = self._state
