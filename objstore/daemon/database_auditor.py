@@ -33,7 +33,8 @@ from objstore.daemon.rest import RestRule, any_of
 from objstore.daemon.settings import AuditorSettings, Rate
 from objstore.db import attributes, on_disk
 from objstore.db.connection import Busy, identity_of, is_read_failure
-from objstore.db.database import Database, Databases, ReadFailed
+from objstore.db.database import Database, Databases
+from objstore.db.errors import ReadFailed
 from objstore.db.live_copy import is_large
 from objstore.db.location import Location
 from objstore.db.maintenance import unreadable

@@ -21,7 +21,8 @@ from objstore.db.connection import read_transaction
 from objstore.db.container import broker as container
 from objstore.db.container import shards
 from objstore.db.damage import Loss, MarkerTimes
-from objstore.db.database import LOCK_TIMEOUT_S, Database
+from objstore.db.database import Database
+from objstore.db.database_writer import LOCK_TIMEOUT_S
 from objstore.db.location import ACCOUNTS, Location
 from objstore.db.replication import inbound
 from objstore.db.second_copy import SavedSettings

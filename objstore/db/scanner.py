@@ -16,7 +16,7 @@ import apsw
 from objstore.core.change_tokens import is_same
 from objstore.db import on_disk
 from objstore.db.connection import BUSY_TIMEOUT_S, Busy, connect, read_transaction, retry_while_busy
-from objstore.db.database import MissingStat
+from objstore.db.errors import MissingStat
 from objstore.db.location import Location
 from objstore.db.on_disk import FileSignature
 from objstore.runtime.clock import Clock

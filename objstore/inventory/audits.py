@@ -18,7 +18,8 @@ from objstore.db import metadata as meta
 from objstore.db.connection import is_read_failure
 from objstore.db.container import broker as container
 from objstore.db.container import current
-from objstore.db.database import Database, ReadFailed
+from objstore.db.database import Database
+from objstore.db.errors import ReadFailed
 from objstore.db.live_copy import is_large
 from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit, recount, shows_damage

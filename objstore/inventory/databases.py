@@ -23,7 +23,8 @@ from objstore.db.account import broker as accounts
 from objstore.db.connection import read_transaction
 from objstore.db.container import shards
 from objstore.db.container.broker import SHARDED, SHARDING, ContainerBroker
-from objstore.db.database import Database, ReadFailed
+from objstore.db.database import Database
+from objstore.db.errors import ReadFailed
 from objstore.db.location import ACCOUNTS, Location
 from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.audits import AuditOperations, require_valid_settings

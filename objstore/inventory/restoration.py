@@ -20,7 +20,8 @@ from objstore.db.container.broker import ContainerBroker, new_replica_id
 from objstore.db.container.schema import INFO_COLUMNS
 from objstore.db.container.shard_files import initialize_shard
 from objstore.db.damage import Loss, marker_name
-from objstore.db.database import Database, ReadFailed
+from objstore.db.database import Database
+from objstore.db.errors import ReadFailed
 from objstore.db.location import ACCOUNTS
 from objstore.db.salvage import Value, quarantined_files, single_rows
 from objstore.db.stat_times import valid_time

@@ -21,7 +21,7 @@ from objstore.cluster.local.drive_contents import partitions_in
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.db.account.totals import StoredTotals, account_totals
 from objstore.db.connection import Busy
-from objstore.db.database import MissingStat
+from objstore.db.errors import MissingStat
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import presence
 

@@ -16,7 +16,8 @@ from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.account import hidden_containers, schema
 from objstore.db.connection import read_transaction
-from objstore.db.database import Database, MissingStat
+from objstore.db.database import Database
+from objstore.db.errors import MissingStat
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow

@@ -24,7 +24,8 @@ from objstore.db.container.creation import ContainerCreation
 from objstore.db.container.deletion_steps import CLOSED, DELETED, DeletionStep
 from objstore.db.container.listing import OF_POLICY, ListingPage, read_listing, read_page
 from objstore.db.container.moved import move_in, spans_policies
-from objstore.db.database import Database, MissingStat
+from objstore.db.database import Database
+from objstore.db.errors import MissingStat
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import CONTAINERS, epoch_of
 from objstore.db.merge import merge_objects

@@ -19,7 +19,8 @@ from objstore.core.uploads import UploadState, is_native_id
 from objstore.db import losses, on_disk, second_copy
 from objstore.db.container import shards
 from objstore.db.container.broker import read_info
-from objstore.db.database import LOCK_TIMEOUT_S, Database, Databases
+from objstore.db.database import Database, Databases
+from objstore.db.database_writer import LOCK_TIMEOUT_S
 from objstore.db.location import CONTAINERS, Location, is_hash
 from objstore.db.pending import journal
 from objstore.runtime.disk.fs import Fs

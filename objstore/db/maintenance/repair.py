@@ -9,7 +9,8 @@ from functools import partial
 
 import apsw
 
-from objstore.db.database import Database, MissingStat
+from objstore.db.database import Database
+from objstore.db.errors import MissingStat
 from objstore.db.lost_rows import mark_lost_rows
 from objstore.db.maintenance.audit import DatabaseAuditResult, miscount, recount, reindex, shows_damage
 from objstore.runtime.disk.sql import Connection

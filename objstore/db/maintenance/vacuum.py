@@ -15,7 +15,8 @@ from contextlib import ExitStack, closing
 
 from objstore.db import page_checksums
 from objstore.db.connection import connect, identity_of, retry_while_busy
-from objstore.db.database import GIVE_WAY_S, Database
+from objstore.db.database import Database
+from objstore.db.database_writer import GIVE_WAY_S
 from objstore.db.file_copy import has_room_for_copy, snapshot
 from objstore.db.live_copy import is_large
 from objstore.runtime.disk.fs import Fs

@@ -26,7 +26,8 @@ from objstore.db.container import broker as container
 from objstore.db.container import seals, shards
 from objstore.db.container.moved import move_in
 from objstore.db.container.origins import merge_copied_rows, read_origins
-from objstore.db.database import Database, MissingStat
+from objstore.db.database import Database
+from objstore.db.errors import MissingStat
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow
 from objstore.db.replication.policy_conflict import PolicyClaim, winner

@@ -1,7 +1,7 @@
 """Moves databases to the partition that the ring's power gives them, on the same drive.
 
 A database has a journal and a pending file, so it cannot be linked into two partitions. Its whole directory is renamed
-under its locks instead, and servers find it in either place (Database in db/database.py). A rename never replaces a
+under its locks instead, and servers find it in either place (db/database_file.py). A rename never replaces a
 database: if the drive has two copies, the replicator merges the misplaced one into the other, as it does for a handoff.
 """
 

@@ -1,0 +1,340 @@
+"""Changing, creating and replacing a database, under its locks.
+
+This is the part of Database that commits. See db/database.py for the rules.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from contextlib import nullcontext, suppress
+from functools import partial
+from typing import TypeVar
+
+from objstore.core.errors import DeviceUnavailable, InsufficientStorage, LockTimeout, NotFound
+from objstore.core.stored_formats import CHECKSUMS_FORMAT
+from objstore.db import damage, second_copy
+from objstore.db.connection import CACHE_KIB, Handle, connect, retry_while_busy
+from objstore.db.database_file import DatabaseFile
+from objstore.db.live_copy import keep_journal
+from objstore.db.lost_rows import mark_lost_rows
+from objstore.db.pending import journal, unmerged
+from objstore.db.pending import records as pending
+from objstore.db.pending.contents import read_contents
+from objstore.db.pending.unmerged import UnmergedRecords, UnmergedSizes
+from objstore.db.second_copy import SavedSettings
+from objstore.db.unbuilt import elsewhere
+from objstore.runtime import green
+from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.sql import Connection
+
+T = TypeVar("T")
+
+LOCK_TIMEOUT_S = 10.0
+GIVE_WAY_S = 0.5
+"""How long a holder of SQLite's lock waits for `.lock` before it releases SQLite's lock and starts again.
+
+Swift's servers and our earlier releases take the two locks in the opposite order, so waiting longer could deadlock.
+"""
+WRITE_CACHE_KIB = 8192
+"""SQLite's page cache during a change. A merge looks names up in the index and later writes to the same pages."""
+_LOST = damage.Loss.SETTINGS
+
+
+class DatabaseWriter(DatabaseFile):
+    """Runs transactions, each of which first merges the pending rows."""
+
+    __slots__ = ()
+
+    def write(self, function: Callable[[Connection], T], *, timeout_s: float = LOCK_TIMEOUT_S) -> T:
+        """Merges the pending rows and calls a function, in one durable transaction.
+
+        The function runs in a native thread, so it must not log or wait. If it raises, the whole transaction is rolled
+        back. Raises NotFound, Corrupt, LockTimeout or InsufficientStorage.
+        """
+        return self._following(self._write, function, timeout_s)
+
+    def _write(self, function: Callable[[Connection], T], timeout_s: float) -> T:
+        with self.shared.writers.held(self.location.directory, timeout_s):
+            return self._commit(function, timeout_s)
+
+    def _merge_pending(self, timeout_s: float) -> None:
+        """Callers that wait for the same writer share one transaction."""
+        begun = self._begun
+        with self.shared.writers.held(self.location.directory, timeout_s):
+            if self._merged <= begun:
+                self._commit(lambda connection: None, timeout_s)
+
+    def _commit(self, function: Callable[[Connection], T], timeout_s: float) -> T:
+        shared, location = self.shared, self.location
+        self._begun = number = self._begun + 1
+        with disk_errors(location.device):
+            handle, pending_data = self._retry_on_lock_conflict(
+                lambda: self._begin_write_with_pending(timeout_s), timeout_s
+            )
+            try:
+                # If the caller is killed, the handle stays with the thread that still uses it.
+                value, quarantined = shared.threads.run(
+                    self.location.device_path, self._transact, handle, pending_data, function
+                )
+            except Exception as error:
+                self._drop(handle)
+                raise self._translate_error(error, handle.path, is_open=True) from error
+            self._merged, self._previewed_bytes = number, 0
+            shared.handles.give(handle)
+            shared.close_evicted()
+            self._forget(pending_data)
+        if quarantined:
+            shared.logger.error("path=%r quarantined=%r: pending rows are damaged", handle.path, quarantined)
+        return value
+
+    def flush(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
+        """Merges the pending rows."""
+        location = self.location
+        is_pending, files = self.read_in_thread(lambda: (unmerged.size(location), location.files()))
+        # The pending file may have moved with its database.
+        if is_pending or (not files and self._has_left(location)):
+            self._following(self._merge_pending, timeout_s)
+
+    def create(self, initialize: Callable[[Connection], None]) -> bool:
+        """Creates the database atomically. Returns False if it already exists.
+
+        Raises InsufficientStorage or OSError.
+        """
+        is_created = self.create_file(lambda fd, path: _fill(path, initialize, self.shared.stored_format))
+        if is_created and self.shared.creates_copies:
+            with suppress(NotFound, LockTimeout, InsufficientStorage):
+                self.write(lambda connection: None)  # It writes the second copy.
+        return is_created
+
+    def create_unbuilt(self, record: bytes, settings: SavedSettings) -> bool:
+        """Creates the database as a record in the row journal. Returns False if the drive has any trace of it."""
+        shared, location = self.shared, self.location
+        with disk_errors(location.device):
+            return shared.threads.run_short(location.device_path, shared.unbuilt.create, location, record, settings)
+
+    def create_file(self, fill: Callable[[int, str], None], settings: SavedSettings | None = None) -> bool:
+        """Works like create(). fill() gets the descriptor and the path of an empty file, in a native thread.
+
+        settings: Those of the file, for their second copy.
+        """
+        with self.shared.gates.held(self.location.directory, LOCK_TIMEOUT_S), disk_errors(self.location.device):
+            try:
+                return self.shared.threads.run_short(self.location.device_path, self._create, fill, settings)
+            except Exception as error:  # Every error is translated and raised again.
+                raise self._translate_error(error, self.location.new_path) from error
+
+    def locked(self, function: Callable[[], T], timeout_s: float = LOCK_TIMEOUT_S) -> T:
+        """Runs a function in a native thread while all changes, and appends to the pending file, are locked out.
+
+        Use this to replace or remove the file. A removal also needs the row journal's lock. Raises LockTimeout, or the
+        function's own exception.
+        """
+        shared, location = self.shared, self.location
+
+        def run() -> T:
+            try:
+                with shared.fs.lock(location.lock_path, min(timeout_s, GIVE_WAY_S)):
+                    return function()
+            finally:
+                location.note_change()
+
+        def try_once() -> T:
+            handle = self._begin_write(timeout_s)[0] if self.exists else None
+            try:
+                with shared.gates.held(location.directory, timeout_s):
+                    return shared.threads.run(location.device_path, run)
+            finally:
+                if handle is not None:
+                    self._drop(handle)
+                shared.threads.release(location.device_path, self._forget_handles)
+
+        with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
+            return self._retry_on_lock_conflict(try_once, timeout_s)
+
+    def name_first_file(self, source: str, target: str) -> bool:
+        """Durably renames a file to the database's first one, unless it exists. The caller holds `.lock`. Blocks."""
+        fs, location = self.shared.fs, self.location
+        rows = journal.journal_of(location)
+        with rows.locked(fs) if self.shared.uses_journal or rows.is_in_use else nullcontext():
+            if rows.unbuilt_place(location) == location or location.current() is not None:
+                return False
+            if self._follows and elsewhere(location):
+                return False
+            fs.rename(source, target)
+        fs.sync_directory(location.directory)
+        return True
+
+    # The following methods run on the event loop.
+
+    def _begin_write(self, timeout_s: float) -> tuple[Handle, UnmergedSizes]:
+        """Returns a handle of the current file with an open write transaction, and the sizes of the pending rows."""
+        threads, path = self.shared.threads, self.location.device_path
+        return self._retry_in_thread(self._begin, lambda begin: threads.run_short(path, begin), timeout_s)
+
+    def _begin_write_with_pending(self, timeout_s: float) -> tuple[Handle, UnmergedRecords]:
+        """Returns the handle of _begin_write() and the pending records.
+
+        The handle holds SQLite's lock, so no other writer can merge the rows meanwhile.
+        """
+        handle, sizes = self._begin_write(timeout_s)
+        shared, location, in_file, in_journal = self.shared, self.location, b"", b""
+        try:
+            if sizes.in_file:
+                read = partial(pending.read, location.pending_path)
+                in_file = self._with_pending_lock(read, min(timeout_s, GIVE_WAY_S))
+            if sizes.in_journal:
+                read = partial(journal.journal_of(location).read, shared.fs, location)
+                in_journal = shared.threads.run_short(location.device_path, read)
+            return handle, UnmergedRecords(in_file, in_journal)
+        except BaseException:
+            self._drop(handle)
+            raise
+
+    def _retry_on_lock_conflict(self, attempt: Callable[[], T], timeout_s: float) -> T:
+        """Calls attempt() again after each timeout on `.lock`, for up to `timeout_s`, and returns its result.
+
+        attempt() takes SQLite's lock and then `.lock`, and must hold neither after a LockTimeout.
+        """
+        left_s = timeout_s
+        while True:
+            try:
+                return attempt()
+            except LockTimeout as error:
+                left_s -= GIVE_WAY_S
+                if error.path not in (self.location.lock_path, self.location.directory) or left_s <= 0:
+                    raise
+            green.sleep(GIVE_WAY_S / 5)
+
+    def _forget(self, merged: UnmergedRecords) -> None:
+        """Removes committed records. If that fails, they are merged again, which is harmless."""
+        shared, location = self.shared, self.location
+        try:
+            if merged.in_file:
+                remove = partial(pending.remove_merged_records, shared.fs, location.pending_path, merged.in_file)
+                self._with_pending_lock(remove, LOCK_TIMEOUT_S)
+            if merged.in_journal:
+                shared.threads.run_short(location.device_path, shared.unbuilt.forget, location, merged.in_journal)
+        except (LockTimeout, DeviceUnavailable, OSError) as error:
+            shared.logger.warning(
+                "path=%r problem=%s: merged rows remain pending and will be merged again", location.directory, error
+            )
+
+    def _with_pending_lock(self, function: Callable[[], T], timeout_s: float) -> T:
+        """Runs a function that accesses only the pending file, under the directory's lock."""
+        shared, location = self.shared, self.location
+
+        def run() -> T:
+            with shared.fs.lock(location.lock_path, timeout_s):
+                return function()
+
+        with shared.gates.held(location.directory, timeout_s):
+            return shared.threads.run_short(location.device_path, run)
+
+    # The following methods run in a native thread.
+
+    def update_copy(self, settings: SavedSettings) -> None:
+        """Writes durable settings to their second copy, unless the database has been removed or moved since."""
+        fs, location = self.shared.fs, self.location
+        with suppress(FileNotFoundError), fs.lock(location.lock_path, LOCK_TIMEOUT_S):
+            # Lowering the format may have removed the copy since the caller has seen it.
+            if location.files() and (self.shared.creates_copies or second_copy.exists(location)):
+                second_copy.update(fs, location, settings)
+
+    def _begin(self, used: list[str], *, is_volatile: bool = False) -> tuple[Handle, UnmergedSizes]:
+        while True:
+            handle = self._open(self.location, None, used)
+            try:
+                handle.begin(is_volatile=is_volatile)
+                if handle.is_current() and self.location.current() == handle.path:
+                    return handle, unmerged.sizes(self.location)
+            except BaseException as error:
+                self._put_back(handle, error)
+                raise
+            handle.close()  # The file was replaced before the lock was acquired.
+
+    def _transact(
+        self, handle: Handle, pending_data: UnmergedRecords, function: Callable[[Connection], T]
+    ) -> tuple[T, str]:
+        """Completes the open transaction. Returns the function's result and that of _catch_up()."""
+        connection = handle.connection
+        connection.execute(f"PRAGMA cache_size = -{WRITE_CACHE_KIB}")
+        try:
+            keep_journal(connection, handle.path)
+            saved = self._check_rows(connection)
+            quarantined = self._catch_up(handle, pending_data)
+            value = function(connection)
+            has_copy = saved is not None or self.shared.creates_copies
+            settings = self.shared.kind.read_settings(connection, saved) if has_copy else None
+            retry_while_busy(lambda: connection.execute("COMMIT"), time.sleep)
+        except BaseException:
+            connection.roll_back()
+            raise
+        connection.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
+        handle.is_checked = True
+        if self.shared.syncs_directory:
+            self.shared.fs.sync_directory(self.location.directory)
+        self.location.note_change()
+        if settings is not None and settings != saved:
+            self.update_copy(settings)
+        return value, quarantined
+
+    def _check_rows(self, connection: Connection) -> SavedSettings | None:
+        """Returns the second copy, and marks a file that is older, before new rows could hide that."""
+        fs, location = self.shared.fs, self.location
+        saved = second_copy.read(fs, location)
+        settings = saved and self.shared.kind.read_settings(connection, saved)
+        if saved and settings and not settings.has_rows_of(saved) and damage.loss_of(fs, location) is not _LOST:
+            damage.mark(fs, location, _LOST)
+        return saved
+
+    def _catch_up(self, handle: Handle, pending_data: UnmergedRecords) -> str:
+        """Migrates the schema and merges the pending rows. Returns the path in quarantine of damaged ones, or ""."""
+        connection, kind = handle.connection, self.shared.kind
+        if not handle.is_checked and kind.needs_migration(connection):
+            kind.migrate(connection)
+        found = read_contents(pending_data.in_file, kind.parse_row, pending_data.in_journal)
+        fs, location = self.shared.fs, self.location
+        kept = mark_lost_rows(fs, location, b"".join(pending_data), ".pending") if found.damaged_count else ""
+        if found.rows:
+            kind.merge_rows(connection, found.rows)
+        return kept
+
+    def _create(self, fill: Callable[[int, str], None], settings: SavedSettings | None) -> bool:
+        fs, location = self.shared.fs, self.location
+        changed = fs.create_directories(location.directory)
+        fd, temporary = fs.open_temporary(location.directory, suffix=".db.tmp")
+        try:
+            try:
+                fill(fd, temporary)
+                fs.sync(fd)  # In this order, one commit of the file system's journal usually covers all.
+                fs.sync_directories(changed)
+            finally:
+                os.close(fd)
+            with fs.lock(location.lock_path, LOCK_TIMEOUT_S):
+                if second_copy.has_vanished(location) and not damage.marker_times(fs, location):
+                    damage.mark(fs, location, damage.Loss.SETTINGS)  # The new file must not hide that.
+                if not self.name_first_file(temporary, location.new_path):
+                    return False
+                if settings is not None and self.shared.creates_copies:
+                    second_copy.update(fs, location, settings)
+        finally:
+            fs.unlink(temporary)
+        location.note_change()
+        return True
+
+
+def _fill(path: str, initialize: Callable[[Connection], None], stored_format: int) -> None:
+    """Initializes a new file without a journal. The file still has a temporary name, so no reader can find it."""
+    connection = connect(path)
+    try:
+        connection.execute("PRAGMA synchronous = OFF")
+        connection.execute("PRAGMA journal_mode = MEMORY")
+        if stored_format >= CHECKSUMS_FORMAT:
+            connection.enable_checksums()
+        connection.execute("BEGIN IMMEDIATE")
+        initialize(connection)
+        connection.execute("COMMIT")
+    finally:
+        connection.close()
