@@ -12,12 +12,13 @@ from __future__ import annotations
 
 import logging
 import os
-import sqlite3
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+
+import apsw
 
 from objstore.config.settings import decimal, setting
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
@@ -30,7 +31,8 @@ from objstore.daemon.recon import QUARANTINED_ITEMS
 from objstore.daemon.settings import AuditorSettings, Rate
 from objstore.db import attributes, on_disk
 from objstore.db.connection import Busy, identity_of, is_read_failure
-from objstore.db.database import Database, Databases, ReadFailed
+from objstore.db.database import Database, Databases
+from objstore.db.errors import ReadFailed
 from objstore.db.live_copy import is_large
 from objstore.db.location import Location
 from objstore.db.maintenance import unreadable
@@ -163,7 +165,7 @@ class DatabaseAuditor(Pass[DatabaseAuditJob]):
             counts = {}
         except Corrupt:  # The database has already been quarantined, and the error logged.
             counts = {"quarantined": 1, FAILURES: 1}
-        except (DomainError, OSError, sqlite3.Error, Busy) as error:
+        except (DomainError, OSError, apsw.Error, Busy) as error:
             self.logger.warning("job=%s problem=%s: not audited", job.key, error)
             counts = _NOT_AUDITED
         except Exception:  # A job that fails every time must not keep the next cycle from beginning.
@@ -211,7 +213,7 @@ class DatabaseAuditor(Pass[DatabaseAuditJob]):
         audit = partial(self._audit, database, job)
         try:
             counts = audit() if self.formats is None else self.formats.around(database, audit, reads_file=reads_file)
-        except (ReadFailed, sqlite3.Error) as error:
+        except (ReadFailed, apsw.Error) as error:
             if isinstance(error, ReadFailed) or is_read_failure(error):
                 run, now_s = self.databases.threads.run_short, self.clock.now().seconds
                 if run(database.location.device_path, unreadable.note_failure, path, now_s):
@@ -256,7 +258,7 @@ class DatabaseAuditor(Pass[DatabaseAuditJob]):
         started, outages = green.monotonic(), drive.outages if drive else 0
         try:
             found = self.databases.threads.run(location.device_path, audit_in_place, path, location.datadir)
-        except sqlite3.Error as error:
+        except apsw.Error as error:
             if self.databases.threads.read_short(location.device_path, presence.exists, path):
                 raise
             raise NotFound(location.hash) from error  # A split has removed it meanwhile.

@@ -6,15 +6,16 @@ signature of its files (on_disk.py) is. Everything here only reads, blocks, and 
 
 from __future__ import annotations
 
-import sqlite3
 import time
 from collections.abc import Callable
 from contextlib import closing
 
+import apsw
+
 from objstore.core.change_tokens import is_same
 from objstore.db import on_disk
 from objstore.db.connection import BUSY_TIMEOUT_S, Busy, connect, read_transaction, retry_while_busy
-from objstore.db.database import MissingStat
+from objstore.db.errors import MissingStat
 from objstore.db.location import Location
 from objstore.db.on_disk import FileSignature
 from objstore.runtime.clock import Clock
@@ -42,7 +43,7 @@ def read_file[T](path: str, query: Callable[[Connection], T], timeout_s: float =
 
     try:
         return retry_while_busy(attempt, time.sleep, timeout_s)
-    except (sqlite3.Error, Busy, MissingStat, ValueError) as error:
+    except (apsw.Error, Busy, MissingStat, ValueError) as error:
         raise UnreadableDatabase(f"{path}: {error!r}") from error
 
 

@@ -9,7 +9,7 @@ with many others in the background. See doc/decisions/0087-row-journal.md.
   first and the directory second cannot miss a database.
 - The second copy of the settings (db/second_copy.py) shows that a database has existed, even if the journal is lost.
 
-The functions block, and raise OSError, sqlite3.Error or LockTimeout.
+The functions block, and raise OSError, apsw.Error or LockTimeout.
 """
 
 from __future__ import annotations
@@ -172,7 +172,7 @@ class UnbuiltDatabases:
         if read_contents(b"", self._kind.parse_row, data).damaged_count:
             data = codec.first_record(data)  # The others stay pending.
         with self._merged(location, data, location.new_replica_id()) as handle:
-            image, settings = handle.connection.serialize(), self._kind.read_settings(handle.connection, None)
+            image, settings = handle.connection.serialize("main"), self._kind.read_settings(handle.connection, None)
             annotate = describe and describe(handle.connection)
         fs.create_directories(location.directory)
         fd, path = fs.open_temporary(location.directory, suffix=".db.tmp")

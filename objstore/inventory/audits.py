@@ -5,11 +5,12 @@ Merging cannot replace a value by another with the same timestamp, so a correcti
 
 from __future__ import annotations
 
-import sqlite3
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+
+import apsw
 
 from objstore.core.errors import BadRequest, Corrupt, NotFound
 from objstore.core.object_row import ObjectRow
@@ -17,7 +18,8 @@ from objstore.db import metadata as meta
 from objstore.db.connection import is_read_failure
 from objstore.db.container import broker as container
 from objstore.db.container import current
-from objstore.db.database import Database, ReadFailed
+from objstore.db.database import Database
+from objstore.db.errors import ReadFailed
 from objstore.db.live_copy import is_large
 from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit, recount, shows_damage
@@ -44,7 +46,7 @@ def require_valid_settings(database: Database) -> None:
     """Quarantines a replica that cannot even be described, and raises Corrupt. Raises NotFound."""
     try:
         problem = database.read(partial(settings_problem, datadir=database.location.datadir), fresh=False)
-    except sqlite3.Error as error:
+    except apsw.Error as error:
         if not shows_damage(error):
             raise
         problem = str(error)
@@ -125,7 +127,7 @@ class AuditOperations:
             if is_thorough or not database.read_in_thread(is_large, path):
                 try:
                     found = database.shared.threads.run(location.device_path, audit, path, location.datadir)
-                except sqlite3.Error as error:
+                except apsw.Error as error:
                     if path not in database.files():
                         raise NotFound(location.hash) from error
                     if repairs and is_read_failure(error):

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from objstore.core.listing import Selection
 from objstore.db import listing_row
 from objstore.db.connection import chexor
-from objstore.db.container.broker import read_listing
+from objstore.db.container.listing import read_listing
 from objstore.db.container.schema import create_tables
 from objstore.runtime.disk.sql import Connection
 
@@ -45,7 +45,7 @@ def naive(names, chosen):
 def container(rows):
     """The tables of a container with rows (name, policy, deleted)."""
     connection = Connection(":memory:")
-    connection.create_function("chexor", 3, chexor)
+    connection.create_scalar_function("chexor", chexor, 3)
     listing_row.add_functions(connection)
     create_tables(connection)
     connection.executemany(
