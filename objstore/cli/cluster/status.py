@@ -18,8 +18,6 @@ from objstore.cli.cluster.arguments import add_cluster, existing_directory, supe
 from objstore.cli.cluster.status_summary import diagnosis_lines, headline, inventory_lines, is_outage, release_lines
 from objstore.cli.recon.numbers import format_bytes
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
-from objstore.cluster.agent.client import is_multi_node, key_catch_up_of
-from objstore.cluster.agent.key_catch_up import NotAMember
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.diagnosis import OUTAGE
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
@@ -114,13 +112,19 @@ def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Statu
 def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
     supervisor = supervisor_response(directory, {"do": "status"})
     report: Mapping[str, Any] = result_of(partial(cluster_report, directory, supervisor))
-    if report["health"] == OUTAGE and is_multi_node(directory):
+    if report["health"] == OUTAGE:
         _require_membership(directory)
     return report
 
 
 def _require_membership(directory: ClusterDirectory) -> None:
     """To a removed node all others look unreachable, and the report's advice for that would be wrong."""
+    # These imports are deferred, because they load the whole agent protocol.
+    from objstore.cluster.agent.client import is_multi_node, key_catch_up_of
+    from objstore.cluster.agent.key_catch_up import NotAMember
+
+    if not is_multi_node(directory):
+        return
     with suppress(DomainError, OSError):  # The report names a file that cannot be used.
         try:
             result_of(key_catch_up_of(directory).require_membership)

@@ -218,7 +218,7 @@ def test_a_removed_node_that_has_taken_over_gains_no_member_that_knows_of_the_re
     converge(agents, first.start(), second, third)
     assert_locked_out(agents, third, first)
     assert first.agent.membership.is_coordinator and names_at(first) == ["n1", "n2"]
-    with pytest.raises(MembersError, match="follows n3, which had been removed"):
+    with pytest.raises(MembersError, match="follows n3, which became the ring coordinator after its removal"):
         agents.blocking(second.agent.key_catch_up.fetch)
 
 
