@@ -225,9 +225,11 @@ class RecordWrites:
         finally:
             self._transaction.close()
         for address, names in self._superseded:
+            # Only files that were listed under the lock. A later one may be the new record itself, unpacked.
+            listed = [name for name in names if name in self._files_of(address)]
             # The writes are durable. If a file stays, it is ignored by readers and removed when its suffix is hashed.
             with suppress(OSError, DomainError):
-                self._drive.remove_files(address, names)
+                self._drive.remove_files(address, listed)
 
     def postpone_removals(self) -> None:
         """Before finish(), leaves the files that tombstones supersede to superseded.py, if that takes them."""

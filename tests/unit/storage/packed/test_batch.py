@@ -155,6 +155,21 @@ def test_a_read_finds_an_object_that_changes_its_form_at_every_step_of_the_looku
         assert stored.body.pread(stored.size, 0) == (LARGE if count % 2 else b"small")
 
 
+def test_a_write_that_is_unpacked_before_it_has_removed_the_older_file_survives(start, monkeypatch):
+    packing, unpacking = start(), start(is_packing=False)
+    store(packing, 0, LARGE)
+    drive = packing.drive("sda", 0)
+    remove_files = drive.remove_files
+
+    def remove_late(*arguments):
+        assert convert(unpacking) == 1
+        remove_files(*arguments)
+
+    monkeypatch.setattr(drive, "remove_files", remove_late)
+    store(packing, 0, b"small", NOW + 1)
+    assert body_of(packing, 0) == b"small"
+
+
 def test_a_file_that_is_packed_and_unpacked_during_a_read_is_not_taken_for_damage(start):
     packing, unpacking, attempts = start(), start(is_packing=False), iter([True, False])
     store(packing, 0, b"body")
