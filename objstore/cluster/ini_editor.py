@@ -104,7 +104,7 @@ class IniEditor:
         return indexes[-1] + 1
 
 
-def entry_text(key: str, value: str, *, is_set: bool = False) -> str:
+def entry_text(key: str, value: str, *, is_set: bool) -> str:
     """Returns the lines of a key. Empty lines of the value are left out, because what follows them is another key."""
     return re.sub(r"[\r\n]\s*", "\n    ", f"{'set ' * is_set}{key} = {value}").rstrip()
 

@@ -36,6 +36,8 @@ from objstore.daemon.pass_ import FAILURES
 from objstore.runtime.process.expendable import result_of
 lazy from objstore.admin.remote.reports import remote_cluster_report, remote_day
 lazy from objstore.cli.cluster.console_login import console_of
+lazy from objstore.cluster.agent.client import is_multi_node, key_catch_up_of
+lazy from objstore.cluster.agent.key_catch_up import NotAMember
 
 EXAMPLE = """\
 example:
@@ -117,10 +119,6 @@ def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
 
 def _require_membership(directory: ClusterDirectory) -> None:
     """To a removed node all others look unreachable, and the report's advice for that would be wrong."""
-    # These imports are deferred, because they load the whole agent protocol.
-    from objstore.cluster.agent.client import is_multi_node, key_catch_up_of
-    from objstore.cluster.agent.key_catch_up import NotAMember
-
     if not is_multi_node(directory):
         return
     with suppress(DomainError, OSError):  # The report names a file that cannot be used.
