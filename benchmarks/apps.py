@@ -11,8 +11,6 @@ objstore runs as a new cluster. To measure a running one, such as `objstore up -
 namespaces, give --own-endpoint, --own-user, --own-key and --own-pids. Process ids include their descendants.
 """
 
-from __future__ import annotations
-
 import json
 import operator
 import os

@@ -8,8 +8,6 @@ is restarted once on the way. The daemons' CPU time includes that of all other d
 Budget: all data is verified within 45 % of the period, apart from the time of the restart.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

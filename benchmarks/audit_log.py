@@ -9,8 +9,6 @@ includes writing and delivering the records. The output is the median time of a 
 first variant with a 95 % confidence interval.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

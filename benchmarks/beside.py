@@ -28,8 +28,6 @@ an upper bound for everything else. With --erasure, objstore's default policy is
 drives. benchmarks/erasure.py has the other measurements of such a policy.
 """
 
-from __future__ import annotations
-
 import argparse
 import operator
 import os

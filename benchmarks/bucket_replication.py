@@ -13,8 +13,6 @@ The lag is measured with and without versioning; all other buckets have it. Both
 machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import statistics

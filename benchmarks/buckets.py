@@ -9,8 +9,6 @@ periods shows whether work was saved or only postponed. "object" stands for all 
 a process.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -7,8 +7,6 @@ files with `?extract-archive=tar`, and deletes the files with one `?bulk-delete`
 per second, the CPU-ms of all server processes per file, and the growth of the proxy's peak memory in MiB.
 """
 
-from __future__ import annotations
-
 import argparse
 import io
 import json

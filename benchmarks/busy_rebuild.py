@@ -7,8 +7,6 @@ drive, and reads objects on 16 connections until the drive is filled or the time
 loss, so it includes the wait for the next pass. With few objects in each partition, it shows the fixed costs.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

@@ -8,8 +8,6 @@ largest peak of a server, and the size of the working file. The daemons are off.
 not find exactly what was stored, or if a million objects take longer than five minutes.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -7,8 +7,6 @@ engine's maintenance runs after every eighth of the drive's content, as the pass
 random half of the objects is deleted. The counts cover the volumes, but not the index or the file system's journal.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import tempfile

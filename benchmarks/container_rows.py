@@ -13,8 +13,6 @@ names cycle through 1,000 folders. With --whole, the benchmark instead measures 
 uploads objects to a complete cluster while one replica of the container receives the rows.
 """
 
-from __future__ import annotations
-
 import argparse
 import cProfile
 import io

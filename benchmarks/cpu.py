@@ -1,7 +1,5 @@
 """User plus system CPU time of running processes."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Mapping, Sequence

@@ -6,8 +6,6 @@ Every daemon starts a pass each second, over objects in several containers. The 
 raised. The budget is a growth of at most 5 %.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

@@ -3,8 +3,6 @@
 It uses only names that release 0.5 has too, so that one copy of this file can compare two checkouts in turns.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import logging

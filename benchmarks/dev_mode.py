@@ -4,8 +4,6 @@ The time needs an idle machine. The memory is the PSS of all processes. Other Py
 libraries with the store, so the second figure counts the libraries in full.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -12,8 +12,6 @@ that has its data and objstore's status is OK. In busy-rebuild, four connections
 group add lasts from `objstore drive add` until the change has ended, and leaves MinIO out.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

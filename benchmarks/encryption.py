@@ -8,8 +8,6 @@ directory below TMPDIR. It prints the proxy's CPU-ms per MiB for a PUT and a GET
 because it is meaningless on a busy machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import os

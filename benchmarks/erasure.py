@@ -11,8 +11,6 @@
 `python -m benchmarks.beside --drives 4 --erasure 2+2 --only put-64m,get-64m` compares large transfers with MinIO.
 """
 
-from __future__ import annotations
-
 import argparse
 import operator
 import re

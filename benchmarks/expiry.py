@@ -10,8 +10,6 @@ CPU is the user and system time of all cluster processes per object, counted fro
 neighbours in the expiry queue as 10,000 objects in ten.
 """
 
-from __future__ import annotations
-
 import argparse
 import glob
 import sys

@@ -8,8 +8,6 @@ their counts in a single account. The suffix hashes and the replicators' caches 
 The objects have the form that the engine of the default policy gives them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import multiprocessing
 import os

@@ -12,8 +12,6 @@ The mandatory pipeline also contains tempauth, which issues the token, and the c
 bypassing them could save.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

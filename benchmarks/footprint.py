@@ -1,7 +1,5 @@
 """The memory of running processes and the disk space of directories."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterable

@@ -6,8 +6,6 @@ Each machine has a network namespace, which needs root. The store has the defaul
 so most partitions are empty and the result shows the fixed costs. The clock starts when the new machines have started.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

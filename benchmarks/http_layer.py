@@ -13,8 +13,6 @@ Each server runs in its own process. CPU is the user plus system time of the mea
 loopback.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -13,8 +13,6 @@ container are then removed from a drive. Each must be restored within a minute. 
 Swift's layout; many_objects.py measures the packed engine.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -6,8 +6,6 @@ Budget: the p99 latency of other clients less than doubles, and memory and descr
 of their earlier values.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

@@ -5,8 +5,6 @@
 It runs the first pass, a pass without changes, and the final pass. The cluster has one node with one replica.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

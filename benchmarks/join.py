@@ -4,8 +4,6 @@ Each node is a directory with its own loopback address. The clock starts before 
 a PUT through the last node's proxy is acknowledged. The time includes the start of every process.
 """
 
-from __future__ import annotations
-
 import tempfile
 import time
 from pathlib import Path

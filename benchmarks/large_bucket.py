@@ -11,8 +11,6 @@ Budget: p99 is at most 1.5 times that of the small bucket at rest, and 3 times d
 A rebuild is at least half as fast as a copy of the files. CPU and memory at rest grow by at most a fifth.
 """
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import math

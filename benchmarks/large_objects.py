@@ -14,8 +14,6 @@ The manifest of 1 MiB segments repeats a few objects, so it measures the path th
 KiB segments are all distinct.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import socket

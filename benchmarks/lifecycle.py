@@ -8,8 +8,6 @@ processes of the cluster while it runs. With --versioned, each object is a link 
 scan merges two listings. The budget is 20 CPU-seconds for 1,000,000 objects.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

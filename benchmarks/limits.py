@@ -10,8 +10,6 @@ Budget: with the limit, the reader's p99 is at most three times its quiet value.
 CPU time for a refusal with that for a GET. If other processes used a quarter of a core or more, the run proves nothing.
 """
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import multiprocessing

@@ -9,8 +9,6 @@ Budget: one second for each page. A page of 1,000 names of one shard takes 1.5 t
 the default shard size, less than 1 % of the pages read two shards, so those have no budget.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import statistics

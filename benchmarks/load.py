@@ -4,8 +4,6 @@ Clients run in their own processes, so that their CPU time is separate from the 
 the kernel (MSG_TRUNC) and sent from memory files, so that the benchmark measures the servers and not the client.
 """
 
-from __future__ import annotations
-
 import array
 import math
 import multiprocessing

@@ -24,8 +24,6 @@ lost replica is that of a large object.
 The exit status is 1 if a figure misses its budget. The drives need about 3 x (bytes + 400) for each packed object.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

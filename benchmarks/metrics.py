@@ -7,8 +7,6 @@ and without metrics alternate, so that other load affects both equally. The outp
 metrics, and the time that metrics add, with a 95 % confidence interval.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import logging

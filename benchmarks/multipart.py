@@ -8,8 +8,6 @@ costs about the same for both objects. All parts except the middle one are short
 min_segment_size.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

@@ -5,8 +5,6 @@
 Budget: no request fails, and every request completes within 2 s.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

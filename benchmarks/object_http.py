@@ -8,8 +8,6 @@ place of MD5. Container updates go to a stub container server in a separate proc
 context switches of the server.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

@@ -6,8 +6,6 @@ The output is the user plus system time of this process and its native threads p
 sequential operations per second. A stub accepts container updates immediately. --profile prints where the time goes.
 """
 
-from __future__ import annotations
-
 import argparse
 import cProfile
 import os

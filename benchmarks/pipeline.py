@@ -5,8 +5,6 @@ authorizes the request and responds immediately. The output is the CPU microseco
 the filters inside it, and the running total.
 """
 
-from __future__ import annotations
-
 import logging
 import sys
 import time

@@ -13,8 +13,6 @@ Each output line also shows the share of a core that unrelated processes used. T
 which they used a quarter of a core or more are not comparable.
 """
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import multiprocessing

@@ -13,8 +13,6 @@ The rate of `cp -r` and `sync` of the same files is shown for comparison. All no
 Budget: a rebuild of large objects runs at half the rate of copying, or faster.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -14,8 +14,6 @@ Budgets on 2 cores: a consistent pass uses at most 20 s of CPU and reads no obje
 rebuilt in 60 s; 200 objects of 16 MiB are rebuilt at 60 % of the rate of plain rsync.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import os

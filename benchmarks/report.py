@@ -1,7 +1,5 @@
 """Output for benchmarks that measure the same figures for several cases."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

@@ -5,8 +5,6 @@ measures the first rebalance, the addition of 10 drives, the loss of one drive, 
 and lookups. It prints a table of the results and their budgets.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import json

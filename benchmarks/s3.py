@@ -15,8 +15,6 @@ case needs 30 GiB of free space. Its "objects" figure is for the same pieces upl
 connections. DeleteObjects is compared with ?bulk-delete, in seconds for 1,000 keys.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

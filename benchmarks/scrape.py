@@ -7,8 +7,6 @@ sequentially. During every odd second, another process continuously requests /me
 servers, which is far more often than Prometheus would. Budget: p99 grows by at most 5 ms.
 """
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import multiprocessing

@@ -1,7 +1,5 @@
 """Breaks down a cluster's CPU time by process, by kernel time and, with py-spy, by package."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 from collections import Counter

@@ -20,8 +20,6 @@ PUT should take at most twice as long as their plain forms. These two cases are 
 their plain forms on the strong cluster.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

@@ -1,7 +1,5 @@
 """The options that select objstore and another S3 server, for the benchmarks that compare the two."""
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from collections.abc import Collection, Sequence

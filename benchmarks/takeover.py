@@ -10,8 +10,6 @@ is that of the servers alone. The target for small objects is a ratio of at most
 of an import, which shows the least that a takeover through the API can cost.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

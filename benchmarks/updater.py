@@ -6,8 +6,6 @@ Budget: 5,000 rows per second, with complete listings afterwards. CPU time is re
 container servers together. Every row is stored three times.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

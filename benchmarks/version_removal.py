@@ -6,8 +6,6 @@ A day of the rules lasts one second here. The figure is the CPU time of all serv
 from setting the rule until the bucket's size shows the last removal. The target is a ratio of 1.5.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

@@ -7,8 +7,6 @@ target is 1.2. With --history, one key gets that many versions, which are then r
 compared with those for a key with one version, and the target is 1.5.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

@@ -15,8 +15,6 @@ objstore runs as a new cluster. To measure a running one, such as a cluster in s
 With --minutes, the groups are repeated on objstore alone, and each round prints its memory and its open descriptors.
 """
 
-from __future__ import annotations
-
 import hashlib
 import operator
 import os

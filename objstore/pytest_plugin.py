@@ -1,7 +1,5 @@
 """The pytest fixtures of objstore.testing. pytest loads this module in every run, so it imports as little as it can."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -7,8 +7,6 @@ Each store is an `objstore up --dev` in its own directory and on its own ports. 
 test process, and it stops when that pipe is closed, so it does not outlive a test process that was killed.
 """
 
-from __future__ import annotations
-
 import configparser
 import os
 import secrets

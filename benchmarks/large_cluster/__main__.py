@@ -11,8 +11,6 @@ times leave out the TLS connections to simulated agents, and the cluster's hands
 overview have deadlines, so on a busy machine they show fewer nodes and drives.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import logging

@@ -1,7 +1,5 @@
 """The cost of rings, agents, status and the reclaim horizon."""
 
-from __future__ import annotations
-
 import shutil
 import time
 import tracemalloc

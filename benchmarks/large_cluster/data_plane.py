@@ -5,8 +5,6 @@ connections to N servers are as many as a server receives from the workers of N 
 what these cost a storage server.
 """
 
-from __future__ import annotations
-
 import logging
 import multiprocessing
 import os

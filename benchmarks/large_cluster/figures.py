@@ -1,7 +1,5 @@
 """The collection of one cluster size's figures."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The account server, a WSGI application over account databases. PasteDeploy loads it as egg:objstore#account."""
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The dependencies of the account server's handlers, which are created once per process."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.core.http import metadata_headers

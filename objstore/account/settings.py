@@ -1,7 +1,5 @@
 """Settings of the account server."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.dbserver.settings import DatabaseServerSettings

@@ -3,8 +3,6 @@
 `objstore logs`, the console's viewer and the bug report all use cluster_log_page().
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

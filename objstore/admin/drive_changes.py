@@ -4,8 +4,6 @@ A ChangeRequest holds the administrator's input. resolve_change() converts it to
 cluster's files.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence

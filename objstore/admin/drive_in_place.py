@@ -4,8 +4,6 @@ The rings stay as they are, and nothing is deleted. Only the drive's directory i
 do, because its place may be the empty mount point of a drive that is merely not mounted.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

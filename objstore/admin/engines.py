@@ -4,8 +4,6 @@ The stages are stored in each node's swift.conf, and each node converts its own 
 command is interrupted, the cluster keeps working and the drives keep converting. Repeating it completes the change.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial

@@ -4,8 +4,6 @@ Targets are rows in a replicated container (wire/event_queue.py). A change there
 that are down or join later, and needs only swift.conf, the rings and a quorum of container servers.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import replace

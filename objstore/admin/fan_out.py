@@ -1,8 +1,6 @@
 """Concurrent requests to all other nodes of a cluster. Unresponsive nodes cost one shared deadline for every
 _AT_ONCE nodes."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable

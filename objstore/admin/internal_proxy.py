@@ -1,7 +1,5 @@
 """A proxy inside a command or the console, which reads and writes the records that no client can name."""
 
-from __future__ import annotations
-
 import logging
 
 from objstore.cluster.local.identity import identity_of

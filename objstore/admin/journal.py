@@ -5,8 +5,6 @@ Each change is one line that contains the equivalent command. Keys and secrets a
     2026-12-21T13:02:11.480Z info objstore.changes 4711 author="cluster:admin" did="user add photos:bob --group .admin"
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -7,8 +7,6 @@ While the register cannot be written, the entry goes to the nodes directly, and 
 orders two logouts, so every merge of two configurations keeps those of both (cluster/configuration/document.py).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from functools import partial

@@ -3,8 +3,6 @@
 No list of accounts exists, so the container servers are asked for all their databases, as in `objstore check`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
 from typing import NamedTuple

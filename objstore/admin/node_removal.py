@@ -1,7 +1,5 @@
 """Stopping a node of a single-machine cluster when it leaves the rings, and starting it when it returns."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Administrative operations on nodes and on the remaining steps of ring changes. Each is recorded with its author."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 

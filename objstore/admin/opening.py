@@ -4,8 +4,6 @@ The servers require the cluster key before they leave loopback. In a running clu
 files and reloads (node/opening.py). Every function may raise ChangeRefused, ConfigError, DomainError or OSError.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

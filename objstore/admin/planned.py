@@ -1,7 +1,5 @@
 """A drive change that is planned and then applied, either in a local directory or through a remote console."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Protocol

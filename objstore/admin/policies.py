@@ -7,8 +7,6 @@ A policy is added in three steps, each of which can be repeated after an interru
 3. Every machine reloads again, and offers the policy to clients.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 Every function may raise DomainError, ConfigError or OSError.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Mapping
 from typing import Any

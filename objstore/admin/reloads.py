@@ -1,7 +1,5 @@
 """Changes of swift.conf on the machines of a running cluster, each of which ends with a reload of its processes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial

@@ -3,8 +3,6 @@
 In a multi-machine cluster, the ring coordinator's agent plans changes, and each node's agent inspects its own drives.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -3,8 +3,6 @@
 Each change affects one key and immediately replaces the file, preserving its mode.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from pathlib import Path

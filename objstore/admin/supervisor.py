@@ -1,7 +1,5 @@
 """Requests to the supervisor of a cluster directory, with errors that suggest the next step."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.cluster.directory import ClusterDirectory

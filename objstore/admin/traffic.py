@@ -4,8 +4,6 @@ The change begins only if every node responds. If it is interrupted, the cluster
 command completes it. core/traffic.py explains the modes.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import time
 from collections.abc import Callable, Mapping, Sequence

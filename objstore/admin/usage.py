@@ -1,7 +1,5 @@
 """The usage of each user and bucket in the whole cluster, as JSON values for `objstore usage` and the console."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Mapping
 from typing import Any

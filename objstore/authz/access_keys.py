@@ -4,8 +4,6 @@ An auth filter that has access keys exposes them as its attribute `access_keys`.
 signatures has a method take_access_keys(). config/loader.py connects the two while it builds the pipeline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol

@@ -9,8 +9,6 @@ count an upload's bytes as they arrive, and locks and snapshots are a condition 
 See doc/decisions/0071-admission.md. tests/authorization/test_admission.py has the table of all routes and rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import Enum

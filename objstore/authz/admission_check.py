@@ -1,7 +1,5 @@
 """Checks the terms of admission.py against a request's bucket and caller."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from urllib.parse import urlencode

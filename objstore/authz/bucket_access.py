@@ -10,8 +10,6 @@ Most containers have none of these items, and finding that out costs only one ch
     Objstore-Object-Acls              `true` if some object has an ACL of its own
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import lru_cache

@@ -8,8 +8,6 @@ The rights are part of the user's line, so they are created, sent to other nodes
 earlier release takes them for ordinary groups, which grant nothing. Bucket names are percent-encoded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from urllib.parse import quote, unquote
 

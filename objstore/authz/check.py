@@ -6,8 +6,6 @@ as a policy or an ACL, they apply to the Swift API as well (authz/evaluation.py)
 The Denies of a bucket also apply to its BUCKET_segments.
 """
 
-from __future__ import annotations
-
 from objstore.authz import evaluation as bucket_rules
 from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.bucket_access import BucketAccess, bucket_access

@@ -4,8 +4,6 @@ Keys about the caller and the connection have the values that AWS gives them on 
 come from the parsed Operation, and only for the actions that have them.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -10,8 +10,6 @@ A session takes its identity from the challenge of its login, so a recorded logi
 The module does no I/O. doc/formats/tokens.md describes the formats.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

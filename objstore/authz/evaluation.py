@@ -12,8 +12,6 @@ Requests of both APIs are evaluated here as an Operation (authz/operation.py). T
 6. A read can also be granted by the object's own ACL.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ Replication rules and container sync are such exports. The check builds the read
 authorizes it with denial() in authz/check.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

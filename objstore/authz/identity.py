@@ -5,8 +5,6 @@ own middleware (docs.openstack.org/keystonemiddleware/latest/middlewarearchitect
 Any that a client sends are removed, and none is passed to a storage server.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 

@@ -1,7 +1,5 @@
 """Requests that are authorized for another user than their caller, such as the author of a link. The module is pure."""
 
-from __future__ import annotations
-
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
 from objstore.authz.link_keys import LINK_HOLDER

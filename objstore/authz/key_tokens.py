@@ -5,8 +5,6 @@ settings such as quotas. An access key may have been given to an application, or
 these. The auth filter marks such a token with the group LIMITED.
 """
 
-from __future__ import annotations
-
 from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.namesakes import bound_groups
 from objstore.authz.operation import GrantedBy

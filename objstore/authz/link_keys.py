@@ -5,8 +5,6 @@ place, which is derived from it with a secret of the cluster. No user can theref
 A request that is signed with either kind is allowed only if that user could make it now (check.py).
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Collection, Iterable, Sequence
 from typing import Protocol

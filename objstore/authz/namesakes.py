@@ -8,8 +8,6 @@ Clients read and write plain names, which authz/iam/grantees.py translates. A ca
 `.not:test:ann` if grants to the plain name are meant for someone else. See doc/formats/grants.md.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """What the S3 layer, the object layer and the proxy tell each other about object lock, and its permissions."""
 
-from __future__ import annotations
-
 from objstore.authz.check import denial
 from objstore.authz.operation import S3Request
 from objstore.core.object_lock import LockRefused

@@ -4,8 +4,6 @@ A request of either API is parsed into one Operation (authz/request_parser.py). 
 and never a query string or headers that a filter may have rewritten since.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The time becomes the timestamp of the write only if it is later than everything 
 never changes the order of writes. Otherwise the write gets the current time. See decision 37.
 """
 
-from __future__ import annotations
-
 import re
 
 from objstore.authz.check import is_owner

@@ -4,8 +4,6 @@ A reason consists of a kind and the names that identify the rule, such as ACL en
 plain tuples, because every request gets one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from objstore.core.errors import DomainError

@@ -18,8 +18,6 @@ Removing one copy of an object, as replicators and auditors do, is not a removal
 doc/decisions/0029-removal-check.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -7,8 +7,6 @@ A filter that rewrites a request calls keep_operation() first. The rewritten req
 are then authorized as what the client sent. A request made by subrequest.child_environ is an operation of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ An id is the auth filter's name for an account (`test`) or for one of its users 
 bucket's owner full control is not stored.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Translates a request for BUCKET_segments into the requests for BUCKET whose Denies apply to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

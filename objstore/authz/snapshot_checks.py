@@ -4,8 +4,6 @@ In Swift's format, that check guards only the versions container, so that the li
 formats, it ignores POSTs. The parameters are as in ObjectRemoval.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from objstore.authz.removal import RemovalRefused, RemovalUndecided, removal_response

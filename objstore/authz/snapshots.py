@@ -1,7 +1,5 @@
 """Finds the snapshot that keeps a stored object, for the removal check (authz/removal.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import unquote
 

@@ -9,8 +9,6 @@ A container ACL is a comma-separated list of these entries:
 The list is normalized when it is set, and is stored and shown in that form. An account ACL is JSON.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

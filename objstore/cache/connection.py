@@ -7,8 +7,6 @@ Its timeout applies to each read instead of the response, and it fails a command
 idle.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import time

@@ -5,8 +5,6 @@ Flags 1 marks pickles, which are never decoded (CVE-2012-4406). A server that fa
 failed operation is treated as a cache miss.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import math

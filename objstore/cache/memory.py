@@ -4,8 +4,6 @@ Each worker has its own cache, so no code may rely on workers seeing the same en
 cache at a time.
 """
 
-from __future__ import annotations
-
 import time
 from collections import OrderedDict
 from collections.abc import Callable

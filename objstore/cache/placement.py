@@ -4,8 +4,6 @@ Each server string has 50 points on a circle, at MD5("<server>-<i>"). A key belo
 own MD5, and falls back to the following servers if that one is down. See doc/formats/cache.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence

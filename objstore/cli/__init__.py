@@ -7,8 +7,6 @@ Python imports this package before any command, so it checks the operating syste
 unsuitable one in a single line. Otherwise other modules would fail with a traceback on the names that these lack.
 """
 
-from __future__ import annotations
-
 import sys
 
 _SQLITE_MIN = (3, 34, 0)

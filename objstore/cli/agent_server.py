@@ -4,8 +4,6 @@
 sends READY=1, RELOADING=1 and watchdog notifications to systemd.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

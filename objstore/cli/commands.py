@@ -1,7 +1,5 @@
 """The table of the commands of `objstore`. The help, the completion and doc/reference/commands.md are made from it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

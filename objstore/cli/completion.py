@@ -3,8 +3,6 @@
 The script runs `objstore` for each press of Tab, with the line in COMP_LINE. argcomplete then inspects the parser.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 from collections.abc import Mapping

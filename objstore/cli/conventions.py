@@ -10,8 +10,6 @@
 Help and completion show one spelling of each thing. tests/unit/cli/test_conventions.py checks every command.
 """
 
-from __future__ import annotations
-
 import argparse
 import copy
 from collections.abc import Callable, Collection, Iterable

@@ -9,8 +9,6 @@ SIGTERM stops everything within two seconds. Running jobs are interrupted after 
 tolerate (daemon/pass_.py).
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -1,7 +1,5 @@
 """Lets a command take its cluster from --cluster or OBJSTORE_CLUSTER, or as DIR before its other arguments."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping, Sequence
 from pathlib import Path

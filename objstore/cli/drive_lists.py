@@ -1,7 +1,5 @@
 """The value of --drives, in which a path may contain ranges such as {1...4}."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Any

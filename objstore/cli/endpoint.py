@@ -1,7 +1,5 @@
 """The URL at which a local client reaches a proxy or a console."""
 
-from __future__ import annotations
-
 import socket
 
 from objstore.runtime.net.listen import Address, format_address, local_host

@@ -1,7 +1,5 @@
 """Settings that commands take from environment variables: secrets, and any option as OBJSTORE_<OPTION>."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Parsing of expiry times: a duration from now, a date in UTC, or Unix seconds. This module does no I/O."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 

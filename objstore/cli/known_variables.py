@@ -1,7 +1,5 @@
 """Warnings about OBJSTORE_* variables that nothing reads, which are usually misspelt."""
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import re

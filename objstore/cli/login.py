@@ -9,8 +9,6 @@
 A flag overrides the corresponding variable.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping
 from pathlib import Path

@@ -4,8 +4,6 @@ Exit codes: 0 success; 1 failure, or the cluster is not running; 2 usage error; 
 may pass; 78 the configuration or the directory cannot be used; 130 interrupted by Ctrl-C.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import importlib

@@ -1,7 +1,5 @@
 """Parsing of the past times that people type, and the line that shows how one was understood. No I/O."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import time

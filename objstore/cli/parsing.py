@@ -1,7 +1,5 @@
 """Command-line parsing that allows options anywhere, including between repeated positional arguments."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 

@@ -3,8 +3,6 @@
 A command line can contain secrets, so a record shows the values of only those arguments that are listed here.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import time

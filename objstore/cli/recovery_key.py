@@ -1,7 +1,5 @@
 """objstore recovery-key: shows or replaces the key that opens the copy of the configuration on the drives."""
 
-from __future__ import annotations
-
 import argparse
 
 from objstore.admin import journal

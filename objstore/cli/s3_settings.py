@@ -1,7 +1,5 @@
 """The settings of a proxy's S3 API, for commands that display them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from objstore.admin.section_file import SectionFile

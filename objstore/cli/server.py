@@ -5,8 +5,6 @@ to systemd. SIGHUP reloads the file without dropping a request. After SIGTERM, r
 finish.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -4,8 +4,6 @@ Each row below is the target of a console script in pyproject.toml. The scripts 
 commands as `python -m objstore.cli.services NAME ARGUMENTS`.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A command's streams and environment, its exit codes, and the exception that ends it."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

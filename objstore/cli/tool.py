@@ -1,7 +1,5 @@
 """Shared code of the standalone commands, such as objstore-get-nodes."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

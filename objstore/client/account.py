@@ -3,8 +3,6 @@
 Paths are unquoted text of the form /container[/object], and '' is the account. Source: Swift API reference.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 exchange.py says why this is not urllib3.
 """
 
-from __future__ import annotations
-
 import http.client
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """The errors of the client. Each message is one line, written for the user who ran the command."""
 
-from __future__ import annotations
-
 from objstore.core.errors import DomainError
 
 

@@ -7,8 +7,6 @@ Nodes use it for agents (cluster/trust/channel.py) and to probe storage servers.
 urllib3 is too slow to start for a command: with version 2.8, `objstore ls` takes a quarter more processor time.
 """
 
-from __future__ import annotations
-
 import http.client
 import io
 import socket

@@ -4,8 +4,6 @@ The first slash ends the name of the bucket. The rest is the literal key, includ
 `s3://` alone is the account. See decision 15 in doc/decisions/.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.core.segment_names import segments_container

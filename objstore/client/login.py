@@ -7,8 +7,6 @@ This module builds the requests and parses the responses, but does no I/O.
     ExistingToken   the URL and the token are already known
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Asks the cluster whether it would refuse a part of a recursive deletion (s3/operations/removal_check.py)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -5,8 +5,6 @@ s3.request("PUT", "photos", {"versioning": ""}, document("VersioningConfiguratio
 rules = s3.read("photos", "lifecycle", absent="NoSuchLifecycleConfiguration")
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

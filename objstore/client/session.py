@@ -4,8 +4,6 @@ GET, HEAD, PUT, DELETE and a POST that sets metadata are idempotent, so they are
 response. The caller of any other request passes repeats=False.
 """
 
-from __future__ import annotations
-
 import http.client
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping

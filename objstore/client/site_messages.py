@@ -3,8 +3,6 @@
 A request and its response are encrypted and authenticated with the pairing's secret, so they do not rely on TLS.
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import json

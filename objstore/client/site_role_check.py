@@ -4,8 +4,6 @@ Every process that changes objects asks for itself. The follower (admin/site/fol
 may need a minute to start.
 """
 
-from __future__ import annotations
-
 import time
 
 from objstore.config.site import ACTIVE, SitePairing

@@ -21,8 +21,6 @@
 A cluster exists if DIR/etc exists. Init writes everything to a draft directory and renames it to DIR/etc last.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

@@ -10,8 +10,6 @@ do without. DIR/etc/.generation.files has the record:
 Without an intact record, no file counts as damaged.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import math

@@ -1,7 +1,5 @@
 """Parallel calls to many nodes, with a bounded number of threads."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping

@@ -4,8 +4,6 @@ ConfigUpdater 4.3 cannot follow the syntax of config/inifile.py. Depending on `e
 a comment between the lines of a value, or deletes an indented key after an empty line when it changes the key above.
 """
 
-from __future__ import annotations
-
 import codecs
 import re
 from pathlib import Path

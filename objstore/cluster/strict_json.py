@@ -5,8 +5,6 @@ It is used for the files in DIR/etc that nodes exchange, and for the bodies that
 is used before it has been validated here.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 PasteDeploy does not pass the section name, so the file is read again to locate an invalid key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The file is read as Latin-1, so that a secret in any encoding keeps its bytes. See doc/formats/names.md.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from dataclasses import dataclass

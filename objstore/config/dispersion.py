@@ -1,7 +1,5 @@
 """dispersion.conf: the settings of objstore-dispersion-populate and -report. The names and defaults are Swift's."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

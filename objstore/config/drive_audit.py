@@ -1,7 +1,5 @@
 """drive-audit.conf: the settings of objstore-drive-audit. The names and defaults are Swift's."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

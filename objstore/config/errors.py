@@ -1,7 +1,5 @@
 """Configuration errors. One ConfigError carries every problem that was found."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

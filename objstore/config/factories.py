@@ -4,8 +4,6 @@ Factories are the entry points of this distribution. `egg:swift#name` refers to 
 configuration files keep working.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ factory is the entry point of the same name in the group paste.filter_factory (p
 declares its settings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 objstore repairs the mode of its own file, and refuses an operator's file whose mode is too open.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 HEADING = "# The root secrets of server-side encryption."

@@ -6,8 +6,6 @@ previous value. As in PasteDeploy, a key that is also in [DEFAULT] is ignored in
 `set key = value`. A byte-order mark and the line endings of other systems are accepted.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace

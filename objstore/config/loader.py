@@ -7,8 +7,6 @@ Operators rely on three differences from plain PasteDeploy:
 - A % in a value is literal, except in %(name)s.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from inspect import isfunction
 from typing import Any

@@ -5,8 +5,6 @@ may be mounted anywhere. It has no watchdog, because systemd cannot tell which o
 notification. The supervisor restarts the processes that die.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Swift's.
 In [DEFAULT] of a server's file they apply to the server and its daemons. A daemon's section can override them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import Settings, SettingType, setting

@@ -4,8 +4,6 @@ The affinity mask names the cores, and includes the effect of a cpuset. A CPU qu
 Kubernetes limit or systemd's CPUQuota, is set on the process's cgroup or on one above it. See cgroups(7).
 """
 
-from __future__ import annotations
-
 import math
 import os
 import re

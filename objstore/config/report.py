@@ -10,8 +10,6 @@ The check covers:
 A filter that is in no pipeline is neither loaded nor checked.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

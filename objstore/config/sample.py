@@ -4,8 +4,6 @@ A sample shows every key of the settings classes with its default, commented out
 that a file needs. A test compares the files in etc/ with this module's output.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import sys

@@ -4,8 +4,6 @@ The names and defaults are Swift's. The keys in IGNORED_SWIFT_KEYS are accepted 
 here.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass
 

@@ -9,8 +9,6 @@ samples in etc/ are generated from the same fields. Nothing is parsed lazily, so
 server starts.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import difflib
 import functools

@@ -1,7 +1,5 @@
 """The location of the files that ship beside the code: sample configuration, units, alert rules and the dashboard."""
 
-from __future__ import annotations
-
 from importlib.metadata import files
 from pathlib import Path
 

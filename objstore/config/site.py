@@ -3,8 +3,6 @@
 Servers and daemons read the node's copy in DIR/etc/config.json, and notice a change without a reload.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -3,8 +3,6 @@
 Only a command makes a standby active, in a new epoch. Everything else follows from what the sites tell each other.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from objstore.config.site import ACTIVE, PAUSED, STANDBY, SitePairing

@@ -4,8 +4,6 @@ In [DEFAULT] of a server's file they apply to the server and its daemons. The se
 can override them. doc/operations/metrics.md lists the metrics.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import Settings, SettingType, decimal, number, setting, text

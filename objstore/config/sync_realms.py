@@ -8,8 +8,6 @@
 The file is reloaded when it changes. If it cannot be read, the previous realms stay in use. See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import time

@@ -8,8 +8,6 @@ The processes report their state through sd_notify: READY, RELOADING (on SIGHUP)
 from the process that runs the event loop, which is a child of the main process, hence NotifyAccess=all.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from pathlib import Path

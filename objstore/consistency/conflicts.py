@@ -26,8 +26,6 @@ A write that is computed from a read, such as a promotion or a pin, has only the
 no effect, and its caller reads again.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from enum import Enum, auto

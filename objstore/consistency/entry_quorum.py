@@ -14,8 +14,6 @@ after the previous one was removed, so that the merge would show a state that th
 A silent or stale member may have anything. See doc/decisions/0074-version-entries.md.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Set
 from typing import NamedTuple

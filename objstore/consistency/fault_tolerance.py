@@ -11,8 +11,6 @@ The figures apply to data that has reached all its slots. A write that was ackno
 one failure fewer until it has been repaired. Drives that share a disk count as one.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from itertools import filterfalse

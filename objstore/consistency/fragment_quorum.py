@@ -19,8 +19,6 @@ a rebuild for it, the caller therefore finds out which write each holder has (id
 See doc/decisions/0042-erasure-coding.md for the argument.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Set
 from functools import reduce
 from typing import NamedTuple

@@ -21,8 +21,6 @@ A server therefore states how many primaries the proxy's ring must have, and a p
 failure. The server raises that number before it backfills an added replica, which cannot count without that backfill.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 
 from objstore.consistency.joint_quorum import ReplicaSlots

@@ -15,8 +15,6 @@ doc/decisions/0027-joint-quorums.md.
 Members are identified by Node.index: the primaries have the indexes of their slots, and the source has the next one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Set
 from functools import lru_cache
 

@@ -9,8 +9,6 @@ Two names can share a table entry, which at worst delays a change briefly. A ser
 its earlier leases, so it assumes one until the longest possible lease would have expired.
 """
 
-from __future__ import annotations
-
 import time
 import zlib
 from collections.abc import Callable

@@ -13,8 +13,6 @@ of a timestamp's offset therefore counts generations, which no client sees:
 The lower half keeps its meaning for the filters, which use it to order a follow-up directly after a write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum
 

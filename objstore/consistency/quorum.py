@@ -14,8 +14,6 @@ write_quorum.py, read_quorum.py and fragment_quorum.py decide which responses co
 replica counts.
 """
 
-from __future__ import annotations
-
 from objstore.core.policy import ErasureScheme
 
 

@@ -7,8 +7,6 @@ The table also adds up the claims of the current and the previous period of RECE
 can share such a sum, which is only an upper bound anyway.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from functools import cache

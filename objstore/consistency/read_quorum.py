@@ -26,8 +26,6 @@ only the old placement, or only the new one, may have been acknowledged by a pro
 passed over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Set
 from typing import NamedTuple
 

@@ -29,8 +29,6 @@ first case.
 An engine that has lost data replaces the drive's file with an empty one, under a lock on the directory.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import secrets

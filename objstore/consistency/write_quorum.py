@@ -39,8 +39,6 @@ replicas that succeeded may have missed a DELETE, and the stale one may have los
 See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

@@ -13,8 +13,6 @@
 doc/formats/console.md documents the API. Responses are JSON. An error has a status and the body {"error": text}.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable, Iterable, Mapping

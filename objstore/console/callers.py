@@ -4,8 +4,6 @@ The filters are loaded from the proxy's file into this process, around a stub ap
 therefore work as they do in the proxy, and a user who is removed loses access to the console too.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.authz.access_keys import CombinedAccessKeys, UserDirectoryUnavailable

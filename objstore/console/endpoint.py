@@ -1,7 +1,5 @@
 """The address of the Swift API for the pages: either a configured one, or the page's own host with the proxy's port."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import partial

@@ -7,8 +7,6 @@ Stored objects thus arrive from the console's origin, where a script could read 
 have a policy that forbids scripts, only media and data keep their content type, and sniffing is disabled.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Keystone login on behalf of the pages, which may connect only to the console and the proxy."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 

@@ -8,8 +8,6 @@ The front page refers to the other files under a directory that is named after a
 The scripts derive the console's address from their own, so the pages also work below a gateway's path.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import re

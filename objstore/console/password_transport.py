@@ -4,8 +4,6 @@ The rule protects the user of an honest browser, and grants nothing. It can ther
 the only sign of a loopback connection behind a container's published port or an SSH tunnel.
 """
 
-from __future__ import annotations
-
 from objstore.console.api.request import ConsoleRefused
 from objstore.core.addresses import is_loopback
 from objstore.http.server.gateways import GATEWAY_ADDRESS

@@ -1,7 +1,5 @@
 """The records of the requests to the console's own API. The proxy records the requests that the console forwards."""
 
-from __future__ import annotations
-
 import time
 import uuid
 

@@ -1,7 +1,5 @@
 """The console's part of its sessions (authz/console_sessions.py): challenges, tokens for its own logins, logout."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """The settings in [app:main] of console.conf."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

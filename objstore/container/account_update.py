@@ -6,8 +6,6 @@ because its reported_* columns differ. An unresponsive account server must not s
 node, so it is skipped until it responds again (peers/unresponsive.py). See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The container server, a WSGI application over container databases. PasteDeploy loads it as egg:objstore#container."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Sequence
 from functools import partial

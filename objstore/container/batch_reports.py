@@ -4,8 +4,6 @@ A batch is only a shortcut. The containers that it does not settle are reported 
 missing accounts and Swift's servers are handled.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

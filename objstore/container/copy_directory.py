@@ -5,8 +5,6 @@ answer a poll, and a copy that has failed resumes with the first destination tha
 synced, because without a status the copy only begins again.
 """
 
-from __future__ import annotations
-
 import glob
 import hashlib
 import json

@@ -14,8 +14,6 @@ is rolled back (proxy/consistency/container_deletion.py). Only the updater repor
 had time to finish.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from objstore.consistency.quorum import majority

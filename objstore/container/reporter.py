@@ -9,8 +9,6 @@ Like the updater, this module does not report a container on a handoff. It may b
 older counts from newer ones. The same goes for an incomplete replica (db/damage.py).
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager

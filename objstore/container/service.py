@@ -1,7 +1,5 @@
 """The dependencies of the container server's handlers, which are created once per process."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Settings of the container server. Names and defaults are Swift's."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import boolean, decimal, names, setting

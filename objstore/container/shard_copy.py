@@ -10,8 +10,6 @@ Merging is idempotent, and neither a missing nor a retired shard accepts a file,
 An attempt that resumes a copy takes a new snapshot, which has all rows of the first one.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Sequence

@@ -7,8 +7,6 @@
 - A container that Swift has sharded moves late rows to its shards too, which is safe beside Swift's sharder.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections import defaultdict

@@ -4,8 +4,6 @@ The blank also provides the stat row and the summary, so that neither the reques
 database.
 """
 
-from __future__ import annotations
-
 import os
 
 from objstore.core.stored_formats import CHECKSUMS_FORMAT

@@ -1,7 +1,5 @@
 """Passes a body from the source to the destination, and computes its MD5 on the way."""
 
-from __future__ import annotations
-
 import hashlib
 import http.client
 import re

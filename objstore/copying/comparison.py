@@ -1,7 +1,5 @@
 """Compares the listings of one key in a source and in a target. The module is pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ They use the HTTP client for external services, as event targets do: TLS is veri
 every wait and every buffered response has a limit. No request is repeated, because a repeated write can be a duplicate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 

@@ -1,7 +1,5 @@
 """The checks of a replication target and of a bucket in it, and the changes to the stored targets."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tells the failures of a copy that a retry may resolve from those that it will not."""
 
-from __future__ import annotations
-
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.http.status import RATE_LIMITED, HTTPStatus
 

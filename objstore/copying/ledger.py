@@ -1,7 +1,5 @@
 """A KeyLedger in a container of this cluster, with one small object for each key. See doc/formats/copies.md."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Keeps a copy from merging two keys in a cluster that drops a key's leading slash (http/wsgi/leading_slash.py)."""
 
-from __future__ import annotations
-
 from objstore.client.account import Account
 from objstore.copying.errors import NotCopyable
 

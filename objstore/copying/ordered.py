@@ -4,8 +4,6 @@ Each write is recorded before it is sent, and completed with the store's id afte
 next attempt recognizes the write by its ETag. Only versions with a record are ever changed or removed.
 """
 
-from __future__ import annotations
-
 import http.client
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace

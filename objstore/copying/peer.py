@@ -4,8 +4,6 @@ Small versions travel in batches with their bodies. A large one is first offered
 if the target lacks it. The target keeps the parts that it has received, so an interrupted transfer resumes.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing

@@ -4,8 +4,6 @@ A request begins with a list of entries in JSON, whose length and digest are in 
 and each entry has the MD5 of its own.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """The part of an object's ACL that means the same in a cluster with other users. The module is pure."""
 
-from __future__ import annotations
-
 from objstore.authz.s3_acl import GROUPS, Grants, stored_grants
 from objstore.copying.version import Stamped
 

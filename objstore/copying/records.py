@@ -1,7 +1,5 @@
 """The records of what was written under one key of a target that assigns its own ids. See doc/formats/copies.md."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable

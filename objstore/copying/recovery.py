@@ -3,8 +3,6 @@
 Replication (ordered.py) and the import (admin/importing/plan.py) change or remove only these. The module is pure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The two sides of a copy: a Source, from which versions are read, and a Target, which stores them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Opens the Target for a bucket of a replication target."""
 
-from __future__ import annotations
-
 from objstore.client.errors import ClientError
 from objstore.copying.connection import s3_client, swift_account
 from objstore.copying.ordered import OrderedStore, OrderedTarget

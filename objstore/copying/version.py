@@ -1,7 +1,5 @@
 """The values that describe one version of an object, independently of the store that holds it. The module is pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 A name with an underscore is always a full name, so an account such as AUTH_my_team has no short one.
 """
 
-from __future__ import annotations
-
 import re
 
 DEFAULT_PREFIX = "AUTH_"

@@ -1,7 +1,5 @@
 """Rules about the addresses of hosts."""
 
-from __future__ import annotations
-
 import ipaddress
 
 

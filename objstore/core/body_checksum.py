@@ -1,7 +1,5 @@
 """The S3 checksum of an object or a part, and its stored form (s3/protocol/checksums.py). Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

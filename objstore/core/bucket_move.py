@@ -14,8 +14,6 @@ therefore cannot overwrite step n + 2, however late it is. Of two records with t
 greater text, which is why the text begins with the phase's precedence.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from functools import lru_cache
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The result of claiming a shared container's name for S3. The server reports it, and clients explain it to users."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 HEADER = "x-objstore-bucket-name"

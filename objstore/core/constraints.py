@@ -4,8 +4,6 @@ Each check raises BadRequest with a reason for the client. Values are WSGI strin
 byte. See doc/formats/names.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.core.errors import BadRequest

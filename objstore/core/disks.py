@@ -3,8 +3,6 @@
 A drive whose disks are unknown may share them with any other drive of its machine, so all those drives count as one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from typing import NamedTuple
 

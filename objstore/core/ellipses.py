@@ -3,8 +3,6 @@
 A shell's form with two dots means the same, because compose files and variables pass it on unexpanded.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import re

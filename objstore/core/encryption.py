@@ -4,8 +4,6 @@ The header ENCRYPTION carries an ObjectEncryption in both directions. In a PUT o
 filter, and in a response it is that filter's report of how the object is stored. Clients can neither send nor see it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

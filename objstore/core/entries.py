@@ -8,8 +8,6 @@ These are the names of stored objects, and the first two also those of rows. The
 greatest position. Only containers that clients can name have entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.names import RESERVED, SYSTEM_ACCOUNT

@@ -6,8 +6,6 @@ also has the rows `key\0…`. In the system's containers, a bound is compared wi
 Databases are named as account/container, and may be roots or shards.
 """
 
-from __future__ import annotations
-
 from objstore.core.entries import key_of, may_have_entries
 from objstore.core.names import RESERVED, SHARDS_PREFIX
 from objstore.core.version_names import AFTER_IDS

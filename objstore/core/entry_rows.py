@@ -3,8 +3,6 @@
 The null entry's row precedes those of its key's ids, whatever its position.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ assigns.
 Expected outcomes are returned as values. An error from this module ends the request or the job in which it occurs.
 """
 
-from __future__ import annotations
-
 from objstore.core.timestamp import Timestamp
 
 STORE_FULL = (

@@ -1,7 +1,5 @@
 """What the replicas of an account or a container prove about it (peers/deletion_proof.py). Pure."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import NamedTuple
 

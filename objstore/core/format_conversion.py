@@ -12,8 +12,6 @@ window still have the old one.
     CLEAN      the new format                   wait                       removes the old forms
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Mapping

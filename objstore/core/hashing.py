@@ -4,8 +4,6 @@ The secrets must never change during the life of a cluster, because every stored
 doc/formats/names.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A gap takes no space, so it also works on a full drive. In it, a key of which th
 doc/formats/takeover.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple, Self
 from urllib.parse import quote, unquote

@@ -4,8 +4,6 @@ Every version has its timestamp as its *own id*, under which it is stored. One t
 *imported id*. That is a header of the version, and the version's row repeats it, so that a listing finds the version.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The proxy's information about accounts, containers and objects, as values that are cached and used by middleware."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 

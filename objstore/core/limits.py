@@ -3,8 +3,6 @@
 See doc/formats/names.md.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 GIBIBYTE = 1 << 30

@@ -11,8 +11,6 @@ are escaped for XML (CVE-2013-2161). Characters that XML 1.0 cannot represent be
 parses.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -9,8 +9,6 @@ The text is compressed, encoded as base64, and split into pieces:
 Pieces that remain from an earlier, longer text are ignored.
 """
 
-from __future__ import annotations
-
 import zlib
 from base64 import b64decode, b64encode
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """A cache for functions that run for every header of every request."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 NAMES_MAX = 1024

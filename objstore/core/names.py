@@ -5,8 +5,6 @@ code points 0 to 255. client_path() and backend_path() convert that to text, and
 with NUL are reserved for the system, and are sent as %00 within a cluster.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 from urllib.parse import quote

@@ -9,8 +9,6 @@ The fields of a version's lock are the mode, the end of the retention in Unix mi
 that is not set is `-`. Only objects in a versions container have locks.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """An object's row, as a container's database stores it and its server sends it. db/merge.py explains its parts."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -5,8 +5,6 @@ X-Object-Transient-Sysmeta-S3-Tags. A set that is too long for one header contin
 so on. The first missing or empty header ends the set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import count, takewhile
 from urllib.parse import parse_qsl

@@ -10,8 +10,6 @@ An increase turns partition p into 2p and 2p + 1, on the same drives (doc/decisi
 ring builder can also cancel a prepared increase, which sets the next power to P, as in the state "increased".
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 HASH_BITS = 32

@@ -4,8 +4,6 @@ loads() accepts plain containers, text, bytes, numbers, and the few global names
 other name is rejected before it is looked up. dumps() writes protocol 2, the only one that every reader supports.
 """
 
-from __future__ import annotations
-
 import _codecs
 import array
 import io

@@ -1,7 +1,5 @@
 """Prepares the pieces of a message for writing, without copying the large ones."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 COPIED_BYTES_MAX = 1 << 17

@@ -4,8 +4,6 @@ Servers store and exchange a policy's index, and only clients see its names. Nam
 always exists. See doc/formats/names.md.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

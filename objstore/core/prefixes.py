@@ -1,7 +1,5 @@
 """The common beginning of several texts. The standard library has deprecated its only function for that."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 

@@ -1,7 +1,5 @@
 """Quotas, which are stored in metadata as whole numbers of bytes or objects, and the allowance that remains. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain, repeat

@@ -9,8 +9,6 @@ Each limit is an entry of the cluster's configuration (cluster/configuration/doc
 The limit of a user has the ID in its counted_name(), unless that is empty, so that it ends with this user.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

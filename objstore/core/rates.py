@@ -4,8 +4,6 @@ Below the first point there is no limit, and above the last point its rate appli
 limiting".
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ Limits are kept in this text form. The empty text permits everything, so a refer
 See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 from urllib.parse import quote

@@ -5,8 +5,6 @@ already had a later timestamp, or if an old tombstone would be reclaimed before 
 time is then kept beside it: in a header of an object, and in the offset of a tombstone.
 """
 
-from __future__ import annotations
-
 from objstore.core.format_conversion import CONVERTED_OFFSET
 from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, Timestamp
 

@@ -5,8 +5,6 @@
 A filter passes on the parameters that it does not know. See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Computes signatures of AWS Signature Version 4, for the S3 API and for the S3 client. The module is pure."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from functools import lru_cache

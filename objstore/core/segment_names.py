@@ -9,8 +9,6 @@ Swift's clients store the segments of the bucket NAME in the container NAME_segm
 Other clients usually append numbers to the key, but any name is valid.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 

@@ -7,8 +7,6 @@ An account and a container each have two keys, so that one can be rotated while 
 API guide, "Temporary URL middleware".
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hmac

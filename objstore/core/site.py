@@ -6,8 +6,6 @@ Objects are sent only while the digest is that of the current settings, so a res
 written after it (doc/decisions/0064-second-site.md).
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

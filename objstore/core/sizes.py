@@ -1,7 +1,5 @@
 """Sizes in bytes, as people type and read them. The module is pure."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 

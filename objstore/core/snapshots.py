@@ -7,8 +7,6 @@ r"""The names and stored values of a bucket's snapshots. Pure. See doc/decisions
 A snapshot has the version that a key's pins name for it. Without such a pin, it has the key's current version.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

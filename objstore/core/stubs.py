@@ -10,8 +10,6 @@ A stub is an empty object with all the metadata. Its header STUB names the body,
 A body therefore belongs to one name, and no other can refer to it. See doc/decisions/0067-storage-classes.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -10,8 +10,6 @@ The names of realms and clusters are case-insensitive. See doc/formats/servers.m
 to container synchronization".
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

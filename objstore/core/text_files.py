@@ -4,8 +4,6 @@ Windows editors and spreadsheets add a byte order mark, which is removed. They m
 page. That is reported as an error, because a guess at the encoding could silently change the content.
 """
 
-from __future__ import annotations
-
 import codecs
 
 

@@ -12,8 +12,6 @@ three timestamps of one row (data, content type, metadata) are written as one te
 everywhere. See doc/formats/names.md.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, timedelta
 from functools import lru_cache

@@ -4,8 +4,6 @@ Two nodes work together if their modes are equal or one of them is OPTIONAL, and
 therefore changes its mode without downtime by passing through OPTIONAL. See doc/decisions/0031-cluster-traffic.md.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -3,8 +3,6 @@
 Each has the digest of the value that was read, which is empty if the setting did not exist.
 """
 
-from __future__ import annotations
-
 import hashlib
 
 IF_SETTING = "x-amz-objstore-if-sha256"

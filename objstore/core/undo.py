@@ -1,7 +1,5 @@
 """The names that the proxy and its clients share for reading and restoring earlier states. See doc/s3-undo.md."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import datetime

@@ -18,8 +18,6 @@ shows whether it is a native upload, which release 0.4 must not meet: its record
 object as the record of its completion.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import Enum

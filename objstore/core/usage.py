@@ -1,7 +1,5 @@
 """What users and buckets have used: the counters, the periods, and the bound on the number of names. It is pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, timedelta
 from operator import add

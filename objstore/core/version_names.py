@@ -7,8 +7,6 @@ r"""Pure functions for the names under which versions are stored. See doc/format
 The version id that clients see is t, such as `1795232479.96376`, or `null` for an unversioned object.
 """
 
-from __future__ import annotations
-
 import re
 
 from objstore.core.errors import BadRequest

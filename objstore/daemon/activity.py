@@ -4,8 +4,6 @@ A process with work for the cluster wakes all servers (peers/waker.py), which le
 change of a ring, or a drive that is removed, replaced or emptied, counts as work too.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Callable, Sized

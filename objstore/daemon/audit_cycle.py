@@ -9,8 +9,6 @@ A cycle counts from its start, because it may have read an object at once. Data 
 two cycles, and a cycle takes less than half of verify_days. See doc/decisions/0073-audit-cycles.md.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator

@@ -6,8 +6,6 @@ The record lies beside the data, so a new, replaced or emptied drive has none. T
 and status and the metrics read it. All times are Unix times of the node's own clock, so only ages leave the node.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 All methods must be called from green threads of one hub.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from objstore.daemon.pass_ import PassJob, due_order

@@ -8,8 +8,6 @@ the ini section and of the command. The settings class derives from DaemonSettin
 that a forked child cannot share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol

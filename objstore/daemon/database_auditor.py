@@ -8,8 +8,6 @@ account/passes/audit.py and container/passes/audit.py use this module.
 An interrupted audit resumes after the last database that it has saved, and ends in time (audit_cycle.py).
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import time

@@ -1,7 +1,5 @@
 """Brings the databases that the auditor visits to the cluster's stored_format, in either direction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

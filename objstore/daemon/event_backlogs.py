@@ -1,7 +1,5 @@
 """The backlogs of event targets, as the container-notifier reports them in container.recon for metrics and status."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

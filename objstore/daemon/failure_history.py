@@ -4,8 +4,6 @@ A job fails now and then, for example while a peer loads new rings, and the next
 only if it recurs, or if a peer has refused a request, which no repetition cures.
 """
 
-from __future__ import annotations
-
 import enum
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Round-robin ordering of a pass's jobs, so that every drive has work from the start."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 

@@ -7,8 +7,6 @@ replicator distinguishes primary partitions (`update`) from reverted handoffs (`
 Source: https://docs.openstack.org/swift/latest/metrics/all.html.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from objstore.daemon.pass_ import FAILURES, Counts

@@ -1,7 +1,5 @@
 """The running moves of buckets, as the container-mover reports them in container.recon for status."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -7,8 +7,6 @@ and the third after twice that time. Handling an item twice is harmless. A node 
 relative order of the others.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Collection, Iterable
 from functools import partial

@@ -4,8 +4,6 @@ Such an orphan is only deleted if it is found again after a waiting time. That l
 for an operator to restore a file. The loss of these times only delays the deletion.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 ORPHAN_WAIT_S = 7 * 86400.0

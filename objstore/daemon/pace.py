@@ -4,8 +4,6 @@ The runner uses it to pace jobs. Passes use their own instances for smaller unit
 the bytes of one file. The proxy uses it for the limits of users and buckets.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from objstore.runtime.clock import Clock

@@ -15,8 +15,6 @@ Every pass follows these rules:
    continues.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -9,8 +9,6 @@ new version is renamed into place. The files are not synced, because the next pa
 A file is empty while its first writer holds the lock.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import json

@@ -4,8 +4,6 @@ object/passes/reconstruct/report.py describes the entries. They may come from an
 anything unexpected is ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple

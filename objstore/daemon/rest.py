@@ -5,8 +5,6 @@ there is activity (activity.py), until a time that it names, or until the next m
 in one stretch each day. A job that finds work counts as activity, so repairs keep all daemons of the cluster running.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import replace

@@ -28,8 +28,6 @@ all passes, including those of earlier processes. If several processes share the
 (failure_history.py), if there are any.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import os

@@ -4,8 +4,6 @@ The names are Swift's. As for Swift's daemons, a key in the section overrides th
 sections behave differently (config/inifile.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The unfinished work of the container-sharder, as it reports it in container.recon for metrics and status."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ Each write adds the counts since the previous write to the file's current values
 even while an old process and its successor run side by side.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 

@@ -5,8 +5,6 @@ communicate. When a drive is added or removed, their shares change at different 
 handled twice or not at all. That is harmless (rule 1 in daemon/pass_.py), and the next pass corrects it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any

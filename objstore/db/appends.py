@@ -1,7 +1,5 @@
 """Appending records for a database, and merging them in the background. See db/database.py for the rules."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 

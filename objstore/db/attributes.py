@@ -7,8 +7,6 @@ A missing attribute only costs work, so attributes are never synced, and a file 
 These functions block. They take paths, because closing a descriptor of the file would release SQLite's locks on it.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import os

@@ -4,8 +4,6 @@ Building the schema of a new file, and parsing it again for the first read, cost
 file. A blank does both once.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

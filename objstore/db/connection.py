@@ -11,8 +11,6 @@ A bounded number of handles stay open between uses. A handle is dropped when its
 the database was replaced by replication, quarantined or created again.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import os

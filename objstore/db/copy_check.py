@@ -4,8 +4,6 @@ SQLite reads all pages without calling the progress handler, so the check cannot
 the program of a child process, and imports little else.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

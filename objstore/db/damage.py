@@ -8,8 +8,6 @@ A replica with a marker is *incomplete*, whether or not it has a file. The modif
 latest loss, so that a repair which began earlier cannot end it. The functions block, and raise OSError or LockTimeout.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Mapping

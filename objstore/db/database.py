@@ -23,8 +23,6 @@ db/database_writer.py, and its handles from db/database_file.py. Together they k
   (runtime/disk/device_threads.py), and every method raises DeviceUnavailable while the drive is out of service.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Callable, Iterator, Sequence

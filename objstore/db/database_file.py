@@ -3,8 +3,6 @@
 This is the base of Database. See db/database.py for the rules.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from functools import partial

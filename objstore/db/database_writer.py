@@ -3,8 +3,6 @@
 This is the part of Database that commits. See db/database.py for the rules.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The errors with which an operation on a database reports what it has found."""
 
-from __future__ import annotations
-
 from objstore.core.errors import Damaged
 
 

@@ -1,7 +1,5 @@
 """Consistent copies of a database file that is in use, for an audit or for another replica."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The differences between account and container databases, as one value that the shared code receives."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any

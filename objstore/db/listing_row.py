@@ -6,8 +6,6 @@ is one such parameter), and for an object whose metadata changed after it was wr
 handled in SQL, because every link to a version has one.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from functools import lru_cache

@@ -9,8 +9,6 @@ The copier is a child process, because closing a descriptor of a database releas
 module is that program, and therefore imports little else.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import struct

@@ -8,8 +8,6 @@
 See doc/formats/names.md and doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import uuid

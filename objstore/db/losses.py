@@ -4,8 +4,6 @@ Servers and replicators call inspect() before they rely on a replica. These func
 the errors of Database. See doc/decisions/0084-lost-databases.md.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Sequence

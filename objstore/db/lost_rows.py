@@ -1,7 +1,5 @@
 """Records that a replica which stays in service has lost some of its rows. See doc/formats/databases.md."""
 
-from __future__ import annotations
-
 import hashlib
 
 from objstore.db import damage

@@ -15,8 +15,6 @@ changes one that has been created since.
 See doc/formats/databases.md and doc/formats/names.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

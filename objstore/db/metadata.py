@@ -4,8 +4,6 @@ Names are in title case, and values are decoded text. A removed item keeps the v
 the removal reaches every replica. For each name, the newer timestamp wins. See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 

@@ -5,8 +5,6 @@ Directories without a database are included, so that a daemon can remove what is
 doc/formats/names.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections import defaultdict

@@ -4,8 +4,6 @@ A checksum certifies whatever a page holds. A file therefore gets checksums only
 that has them, or if it has been verified. The functions block.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import closing

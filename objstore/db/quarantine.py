@@ -4,8 +4,6 @@ Nothing is deleted, so an operator can inspect the files. The replica stays inco
 restored. See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import uuid

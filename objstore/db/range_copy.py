@@ -5,8 +5,6 @@ would occupy a server's interpreter, so a large copy runs in a child process. Th
 imports little else.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

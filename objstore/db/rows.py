@@ -4,8 +4,6 @@ Rows are deleted and inserted, never updated. In a container, a row is not touch
 merging the same rows again changes nothing. In an account, a merged row always gets a new ROWID.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Any

@@ -5,8 +5,6 @@ without the header and the schema. The layout is in https://www.sqlite.org/filef
 Nothing verifies the values, so an operator has to confirm them.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Callable, Iterator

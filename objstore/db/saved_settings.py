@@ -1,7 +1,5 @@
 """Reads from a database what its second copy holds (db/second_copy.py). The functions run inside a transaction."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

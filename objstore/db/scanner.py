@@ -4,8 +4,6 @@ A partition is skipped while its change token (runtime/disk/change_tokens.py) is
 signature of its files (on_disk.py) is. Everything here only reads, blocks, and runs in native threads.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import closing

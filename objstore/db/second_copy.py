@@ -13,8 +13,6 @@ The functions block. Writers hold the lock of the database's directory, or that 
 unbuilt. Readers need none.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import zlib

@@ -1,7 +1,5 @@
 """What the databases of one kind share within a process."""
 
-from __future__ import annotations
-
 import logging
 import math
 from collections import deque

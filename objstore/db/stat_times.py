@@ -5,8 +5,6 @@ deleted" into a `2`, which sorts after every real time. A value in any other for
 next valid one replaces it.
 """
 
-from __future__ import annotations
-
 import re
 
 from objstore.runtime.disk.sql import Connection

@@ -4,8 +4,6 @@ incoming_sync[remote id] is the highest ROWID of that remote database that has b
 id] is the highest local ROWID that has been pushed to it. Both only increase. See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.core.timestamp import Timestamp

@@ -12,8 +12,6 @@ with many others in the background. See doc/decisions/0087-row-journal.md.
 The functions block, and raise OSError, apsw.Error or LockTimeout.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Callable, Iterator, Sequence

@@ -9,8 +9,6 @@ remain. If all have been used today, it counts as OTHER.
 The counts until the modification time of usage.damaged are lost. It is an earlier ledger, or empty.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import time

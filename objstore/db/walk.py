@@ -5,8 +5,6 @@ are skipped. If there are many, a new query seeks past them, so the cost of a pa
 and not on those that it hides. See doc/formats/servers.md and doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Keeps the responses of an incomplete replica (db/damage.py) out of every quorum. See wire/incomplete.py."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.core.errors import BadRequest, Corrupt, Damaged, NotFound

@@ -3,8 +3,6 @@
 Each server's service holds one DatabaseServer, which is created once per process, after the fork.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 from collections.abc import Callable, Iterable, Mapping

@@ -1,7 +1,5 @@
 """The settings that account and container servers share. Names and defaults are Swift's."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import Settings, SettingType, boolean, setting, text

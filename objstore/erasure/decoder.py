@@ -8,8 +8,6 @@ agree on the identity of their write. Fragments that Swift has written or rebuil
                                 needs every segment, so only the object servers verify a range of such an object.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple

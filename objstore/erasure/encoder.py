@@ -1,7 +1,5 @@
 """Encodes an object into sealed fragments, one segment at a time."""
 
-from __future__ import annotations
-
 import hashlib
 from functools import cache
 from itertools import chain

@@ -21,8 +21,6 @@ Bytes 29 to 44 identify the write, and are equal in all fragments of a segment. 
 content, so a repeated write and a rebuild produce the same archives. Swift ignores the seal, and writes zeros there.
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 from collections.abc import Sequence

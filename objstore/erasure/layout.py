@@ -7,8 +7,6 @@
 The data fragments of a segment are its k equal parts; zeros fill up the last. An empty object has empty archives.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache, lru_cache
 from typing import NamedTuple

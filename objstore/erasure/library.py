@@ -1,7 +1,5 @@
 """The only module that imports pyeclib. It does so on first use, because some platforms have no wheel of it."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Protocol
 

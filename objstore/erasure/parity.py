@@ -5,8 +5,6 @@ set. The coefficients still come from pyeclib, and a coder is used only if it re
 sample.
 """
 
-from __future__ import annotations
-
 import ctypes
 import hashlib
 import re

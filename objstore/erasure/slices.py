@@ -4,8 +4,6 @@ The data fragments are the object's own bytes (layout.py), so a range needs no d
 slice of an archive reaches from the first to the last byte that it has of the range, with the headers in between.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from objstore.core.http.ranges import ByteSpan

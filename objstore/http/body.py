@@ -8,8 +8,6 @@ A body that cannot be completed raises from transfer() or from its iterator. The
 of Content-Length, so a wrong body never appears complete.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Protocol, runtime_checkable
 

@@ -10,8 +10,6 @@ Anonymous clients can send documents, so parsing takes time and memory in propor
 below. The parser yields to other requests between slices.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Protocol

@@ -1,7 +1,5 @@
 """HTTP status codes and reason phrases. Other code uses HTTPStatus or the four constants here instead of numbers."""
 
-from __future__ import annotations
-
 
 class HTTPStatus:
     """The codes in use, named as in the standard library's enum.

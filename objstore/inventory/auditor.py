@@ -1,7 +1,5 @@
 """Assembles the auditor of one kind of database (daemon/database_auditor.py) with the parts that ask its peers."""
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 

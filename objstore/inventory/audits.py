@@ -3,8 +3,6 @@
 Merging cannot replace a value by another with the same timestamp, so a correction has operations of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ They read a database as a client's request does: pending rows are merged first, 
 replica with an unreadable block counts as missing, and INSPECT tells the two apart.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

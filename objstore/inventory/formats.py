@@ -6,8 +6,6 @@ same name confirms a row too, so the replicas of a busy bucket need not be equal
 doc/formats/check.md.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Sequence

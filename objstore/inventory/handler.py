@@ -1,7 +1,5 @@
 """The handler of CHECK, with the operations that every storage server has. See doc/formats/check.md."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

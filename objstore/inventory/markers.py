@@ -3,8 +3,6 @@
 Every server serves them for all data directories, because a drive keeps its markers after it has left a ring.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The CHECK operations that find what a database has lost, and restore it. See doc/formats/check.md."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The service uses memcached if servers are configured in this section or, as in S
 Otherwise it is an LRU cache in this process. See doc/formats/cache.md.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

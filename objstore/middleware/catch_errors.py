@@ -7,8 +7,6 @@ The id consists of `tx`, 21 hex digits, `-`, the time in seconds as 10 hex digit
 client sent X-Trans-Id-Extra, then `-` and its first 32 characters follow, percent-encoded.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import sys

@@ -9,8 +9,6 @@ for the system. An encrypted object that no inner filter has decrypted is refuse
 ciphertext.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Callable, Iterable

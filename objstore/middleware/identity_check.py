@@ -8,8 +8,6 @@ Swift and earlier releases send no identity. Their requests are recognised as fo
 not match the name under this cluster's hash secrets.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import re

@@ -4,8 +4,6 @@
 has Vary: Accept. JSON is passed through without being parsed. An empty text listing is 204.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ line. `proxy-logging`, `proxy_logging` and the egg name all mean the same filter
 memcache.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.config.filters import PROXY_FILTERS

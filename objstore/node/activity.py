@@ -1,7 +1,5 @@
 """Connects a proxy worker's records to the audit log, to traces and to the access logs of buckets."""
 
-from __future__ import annotations
-
 import logging
 
 from objstore.cluster.activity import node_records

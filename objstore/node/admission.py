@@ -1,7 +1,5 @@
 """The admission rules of a storage server process: its traffic policy, its allowlist and its public requests."""
 
-from __future__ import annotations
-
 import hmac
 from functools import partial
 

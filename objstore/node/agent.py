@@ -4,8 +4,6 @@ The process serves the agent's API over TLS on the node's address. On the ring c
 rounds.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import math

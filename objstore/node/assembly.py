@@ -1,7 +1,5 @@
 """Assembly of a server's WSGI application: the pipeline of its ini file is completed and then built by PasteDeploy."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 from collections.abc import Sequence

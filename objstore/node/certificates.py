@@ -1,7 +1,5 @@
 """Keeps the certificate of a running server current: reloads changed files, and renews a self-signed certificate."""
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import ssl

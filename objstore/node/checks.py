@@ -1,7 +1,5 @@
 """The checks that a cluster directory must pass before it is started. Problems are returned as readable lines."""
 
-from __future__ import annotations
-
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.preflight import erasure_problems, ring_problems, secret_problems
 from objstore.cluster.local.servers import ServerFile, read_servers

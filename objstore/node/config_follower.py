@@ -5,8 +5,6 @@ renews the lease of the proxy and the console (config_lease.py). The storage ser
 together cannot wait for each other. It is not part of the agent, which stops with `objstore node stop`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

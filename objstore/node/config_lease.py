@@ -5,8 +5,6 @@ users and keys. A node that has just started, or has been cut off for LEASE_S, r
 credentials that may have been removed.
 """
 
-from __future__ import annotations
-
 import mmap
 import time
 from collections.abc import Iterable

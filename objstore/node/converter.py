@@ -5,8 +5,6 @@ previous stage have ended (cluster/local/engine_settings.py), because they may s
 killed at any moment.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import threading

@@ -5,8 +5,6 @@ points of the group objstore.daemon list the daemons. The first word of a daemon
 contains its section.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ The cluster starts despite such drives if all data stays readable. A missing, hu
 of this check, because it may return while the cluster runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import partial

@@ -12,8 +12,6 @@ A configuration that could not be started is not copied. In particular, the copi
 Neither is one with a damaged file, which a pass restores from the drives instead.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import threading

@@ -4,8 +4,6 @@ A container of `objstore server` with several drives loses its directory wheneve
 fail at any time. A change that only the directory has, such as the removal of a user, would then be undone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial

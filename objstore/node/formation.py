@@ -4,8 +4,6 @@ The work needs threads and an event loop, which the supervisor must not have whe
 process. Every step survives a crash, so the child is simply killed when the node is told to stop.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import signal

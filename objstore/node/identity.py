@@ -1,7 +1,5 @@
 """The cluster identity of a server process and, for a storage server, the identity checks of requests and drives."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial

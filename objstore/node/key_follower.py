@@ -4,8 +4,6 @@ That is the case before the node starts, when its servers would admit a node tha
 `objstore node stop`, which leaves the proxy running.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A check, before the start, that an encrypting proxy can load its root secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.config.errors import ConfigError

@@ -4,8 +4,6 @@ No supervisor can reload these servers. Each call therefore enters one stage (cl
 operator reloads the servers before the next. The call that ends the conversion first moves the objects itself.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Collection, Sequence

@@ -4,8 +4,6 @@ The new addresses are bound before the rings name them. A proxy that loads these
 not refused, and its requests wait for the new servers. The old servers keep running until the old proxies have ended.
 """
 
-from __future__ import annotations
-
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation.opening import commit_opening, finish_opening, plan_opening
 from objstore.cluster.formation.readdressing import finish_readdressing

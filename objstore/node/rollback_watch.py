@@ -1,7 +1,5 @@
 """When a node acts to recognize a rollback of its machine (cluster/agent/rollback.py) or of one of its drives."""
 
-from __future__ import annotations
-
 import logging
 import math
 import os

@@ -1,7 +1,5 @@
 """The rsync daemon of a cluster directory: its configuration file and its supervised process."""
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil

@@ -1,8 +1,6 @@
 """The files with secrets that objstore generates in DIR/etc, the private folders of DIR, and the repair of their modes
 at each start."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The supervised server process, which builds the application from its ini file and serves it until it is stopped."""
 
-from __future__ import annotations
-
 import logging
 import socket
 import ssl

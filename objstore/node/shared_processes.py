@@ -8,8 +8,6 @@ With any of them, stopping a node stops the same programs as without. With the f
 own event loop and a lower priority, so it cannot delay a request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The code in admin/site/ and site_refusals.py is imported only when the cluster has a pairing.
 """
 
-from __future__ import annotations
-
 import hmac
 import logging
 import time

@@ -4,8 +4,6 @@ A refused request never enters the pipeline, where it could have effects. It pas
 filters that give it an id and record it. A separate OPTIONS request provides the means to identify its client.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterable

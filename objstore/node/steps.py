@@ -3,8 +3,6 @@
 In a multi-machine cluster, the ring coordinator's agent does this (node/agent.py).
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from functools import partial

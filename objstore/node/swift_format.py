@@ -3,8 +3,6 @@
 That proxy needs no login, so it reaches every account. It has the encryption filters of the node's own proxy.
 """
 
-from __future__ import annotations
-
 import html
 import json
 import re

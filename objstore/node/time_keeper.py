@@ -4,8 +4,6 @@ The record is written when the wall clock jumps or is confirmed, at a stop, and 
 wake an idle cluster's drives anyway.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Connects a proxy worker with the usage ledger and the limits of its directory."""
 
-from __future__ import annotations
-
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
 from objstore.db.usage_ledger import UsageLedger, UsageRows

@@ -1,7 +1,5 @@
 """Makes a proxy wake the drives before a client's request, and a storage server wake them for it (wire/wake.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from pathlib import Path

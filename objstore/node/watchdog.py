@@ -1,7 +1,5 @@
 """Watchdog notifications, which show the service manager that a process's event loop is still running."""
 
-from __future__ import annotations
-
 from objstore.runtime import green
 from objstore.runtime.process import current
 

@@ -1,7 +1,5 @@
 """The object server, a WSGI application that PasteDeploy builds from [app:object-server]."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from dataclasses import replace

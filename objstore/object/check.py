@@ -1,7 +1,5 @@
 """The CHECK operations of the object server. See doc/formats/check.md."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

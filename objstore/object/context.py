@@ -1,7 +1,5 @@
 """The dependencies that all handlers of the object server share, and the parsing of a request's object address."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -6,8 +6,6 @@ again before the kernel has evicted it, that read goes through the cache, so an 
 See doc/decisions/0008-syncs-and-short-work.md.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

@@ -3,8 +3,6 @@
 A server can run without a ring. It then accepts an object in any partition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 

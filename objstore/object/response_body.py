@@ -12,8 +12,6 @@ The creator of a body owns it, and close() closes the object. If a filter has to
 instead of transferred.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 

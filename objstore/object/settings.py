@@ -1,7 +1,5 @@
 """The settings of [app:object-server]. Names are Swift's, as are the defaults unless noted."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import Settings, SettingType, boolean, decimal, number, setting, text

@@ -1,7 +1,5 @@
 """The server's side of an upload whose sender writes into the server's memory (wire/shared_upload.py)."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, nullcontext

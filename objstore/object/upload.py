@@ -5,8 +5,6 @@ step, as short work (runtime/disk/device_threads.py). A longer body is written b
 while the next block is received into a second buffer. The buffers are page-aligned for direct I/O, and are reused.
 """
 
-from __future__ import annotations
-
 import hashlib
 import mmap
 from collections.abc import Callable, Iterable, Iterator, Mapping

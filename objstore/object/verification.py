@@ -14,8 +14,6 @@ A large fragment archive with seals is left to a reader that verifies them. That
 the object needs its other segments (proxy/read/damaged_archives.py).
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import os

@@ -3,8 +3,6 @@
 Every step except execute() has the system's permissions, and belongs to that request in logs, traces and limits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from objstore.authz.removal import REMOVAL_HEADER, ObjectLockRule, expected_refusal

@@ -5,8 +5,6 @@ its link. In the native format, the proxy evaluates them itself, unless a client
 or restores a version.
 """
 
-from __future__ import annotations
-
 from objstore.authz.check import denial
 from objstore.authz.operation import PRECONDITIONS, precondition_values
 from objstore.core.entries import SHARES_BODIES

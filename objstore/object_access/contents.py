@@ -1,7 +1,5 @@
 """What the object layer writes: uploads, links, delete markers, copies and empty records."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from mimetypes import guess_file_type

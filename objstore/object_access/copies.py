@@ -1,7 +1,5 @@
 """The contents of copies that differ from their originals: restored versions, and versions in the other format."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.authz.bucket_access import OBJECT_ACL_HEADERS

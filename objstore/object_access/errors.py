@@ -1,7 +1,5 @@
 """The errors that end an operation of the object layer."""
 
-from __future__ import annotations
-
 from objstore.core.errors import DomainError
 from objstore.http.wsgi.response import Response, retry_needed
 

@@ -1,7 +1,5 @@
 """Describes a request to the object service and its result as an ObjectEvent."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from mimetypes import guess_file_type

@@ -1,7 +1,5 @@
 """The stored form of a symlink, which is also that of the link to a current version. See doc/formats/objects.md."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from urllib.parse import unquote

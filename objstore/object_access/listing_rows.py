@@ -3,8 +3,6 @@
 A listing that does not contain a filter's marker is passed on unchanged, at the cost of one substring search.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 

@@ -3,8 +3,6 @@
 Timestamps come from clocks that may be wrong, so each order names the stored write that it has to follow.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import randrange
 

@@ -1,7 +1,5 @@
 """The condition of a PUT that may create an object freely, but overwrite one only after a check."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -3,8 +3,6 @@
 The functions whose names end in `denial` return the response that refuses the client, or None.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from objstore.authz.admission import Admission

@@ -10,8 +10,6 @@ pinned it, and a reader may see that. A pin is therefore made in three steps:
 In a bucket with entries, the state in a sealed snapshot is that of the latest entry that was not too late for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime

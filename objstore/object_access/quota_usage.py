@@ -5,8 +5,6 @@ hidden versions container, the parts of its S3 multipart uploads, and the bytes 
 Parts that only wait for the expirer are subtracted if that makes a difference.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """A small request body that can be sent again, for a version whose id has turned out to be taken."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from objstore.http.wsgi.environ import Environ

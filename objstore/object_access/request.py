@@ -1,7 +1,5 @@
 """One request to the object service, as the values that its rules need."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The event queues as one request uses them, and the parts of that request which events depend on."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The parts of a client's write that concern object lock. The functions raise LockRefused."""
 
-from __future__ import annotations
-
 from objstore.authz.object_lock import BYPASS_HEADER, LOCK_APPLIED, LOCK_CHANGE
 from objstore.authz.operation import S3Request
 from objstore.core.http.headers import environ_key, is_true

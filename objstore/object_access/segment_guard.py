@@ -9,8 +9,6 @@ authz/check.py applies the Denies of the key that a segment's name reveals. For 
 If none needs the segment, a client to whom any key is denied can read it only as its uploader.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Finds the keys of a bucket that need a segment, through the manifest of their object or of one of their versions."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing

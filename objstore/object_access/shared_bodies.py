@@ -4,8 +4,6 @@ Such a version is an empty object with its own metadata. The symlink filter join
 sees an ordinary object. versions/sharing.py creates these versions, and keeps their bodies from being deleted.
 """
 
-from __future__ import annotations
-
 from objstore.core import entries
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.entries import BODY_OF

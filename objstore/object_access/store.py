@@ -6,8 +6,6 @@ passes the filters behind versioned_writes, so that encryption, the access log a
 `environ` is the request that the step belongs to.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The requests with which the object layer reaches the rest of the pipeline, where encryption and the proxy are."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from urllib.parse import urlencode
 

@@ -1,7 +1,5 @@
 """The terms of a write besides its content and its order, as a value."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from operator import attrgetter
 from typing import NamedTuple

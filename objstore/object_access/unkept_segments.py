@@ -4,8 +4,6 @@ From then on, segment_guard.py and middleware/objects/segment_placement.py refus
 segment_users.py, and what lies beyond them does not keep the rest of the bucket from being protected.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import islice
 from urllib.parse import unquote

@@ -4,8 +4,6 @@ Such a write has passed none of the steps that keep the old object, so it would 
 archive has to keep. It gets 503, and the client's retry follows the new rules.
 """
 
-from __future__ import annotations
-
 from objstore.core.info import ContainerInfo
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response

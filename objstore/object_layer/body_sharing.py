@@ -3,8 +3,6 @@
 entries/sharing.py and versions/sharing.py keep a body from being deleted. The functions raise OperationRefused.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from objstore.core.entries import HIDDEN, SHARES_BODIES, SHOWN_HIDDEN

@@ -13,8 +13,6 @@ A refused change withdraws its intent. If the outcome is unknown, the intent sta
 optional_events.py has the events of reads and for watchers.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping
 from contextlib import suppress

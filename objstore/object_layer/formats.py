@@ -7,8 +7,6 @@ A bucket has one of them from the moment at which it gets versioning, until it i
 only the versions of one key uses VersionHistory (version_history.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

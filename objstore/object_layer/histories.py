@@ -1,7 +1,5 @@
 """Selects the VersionHistory of a key. formats.py does the same for the operations that build on it."""
 
-from __future__ import annotations
-
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.object_access.bound import BoundStore

@@ -5,8 +5,6 @@ versions of a key have one imported id, it names the oldest. An import can only 
 from an existing one. The functions raise OperationRefused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 

@@ -17,8 +17,6 @@ A copy can still exist alongside its original, if the process died or too few se
 the copy contains the original's timestamp, so DELETE recognizes it and does not restore the object that it is deleting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import replace

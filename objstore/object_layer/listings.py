@@ -4,8 +4,6 @@ The client's own request lists the bucket, so the proxy authorizes it. The funct
 BadRequest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 from itertools import islice

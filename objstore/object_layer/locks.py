@@ -5,8 +5,6 @@ that only matter for locked versions. Each function ends in that of the same nam
 LockRefused.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from objstore.authz.object_lock import BYPASS_ACTION

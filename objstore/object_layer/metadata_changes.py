@@ -4,8 +4,6 @@ A version that a snapshot contains keeps its metadata, as every version does in 
 that version, which shares its body.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from objstore.authz.removal import REMOVAL_HEADER, RemovalRefused, removal_response

@@ -3,8 +3,6 @@
 They have no intents, and are lost if their queue is unavailable. See doc/decisions/0036-events.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Counts the reads of a listing that shows only some of its rows, so that a page can end after a bounded effort."""
 
-from __future__ import annotations
-
 from objstore.core.listing import WRITE_TIMES
 from objstore.core.names import ClientPath
 from objstore.http.wsgi.listing_rows import Row

@@ -12,8 +12,6 @@ upload reaper act without a client's request, so they also demand the proof of u
 the request reads the locations too, and marks the parts as released, so that they stop counting at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

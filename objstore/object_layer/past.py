@@ -4,8 +4,6 @@ Both need the permissions for versions, and obey the Denies of the same request 
 The functions raise OperationRefused or BadRequest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.authz.admission import AccessRoute, Admission, VersionAccess, VersionEffect, VersionState, admit

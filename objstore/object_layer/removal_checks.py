@@ -1,7 +1,5 @@
 """Checks a DELETE of a bucket, an object or a version as its execution would, and changes nothing."""
 
-from __future__ import annotations
-
 from objstore.authz.bucket_access import bucket_access
 from objstore.authz.snapshots import dependence_refusal
 from objstore.core.errors import RetryNeeded

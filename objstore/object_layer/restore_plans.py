@@ -1,7 +1,5 @@
 """Lists what a restore would change: to a time, to a snapshot, or from the trash. See doc/formats/objects.md."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 The functions raise OperationRefused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial

@@ -5,8 +5,6 @@ the old one's body, or the parts of its manifest (parts.py), unless its terms (r
 encryption.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

@@ -12,8 +12,6 @@ A container's settings select the rules that a change passes, from the outside i
 The package object_access executes their steps.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Container, Mapping, Sequence
 from functools import partial

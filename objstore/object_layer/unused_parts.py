@@ -11,8 +11,6 @@ and a 404 ends the search. Damage can hide an owner at each of these steps, so t
    searched too, because the bucket may have been lost and created again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from urllib.parse import unquote

@@ -4,8 +4,6 @@ An object is reported as encrypted only if all its parts are, so a restore canno
 The functions raise OperationRefused.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Reads from an object's manifest which parts of its upload it uses. The upload may have kept others."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing

@@ -8,8 +8,6 @@ doc/decisions/0085-upload-order.md.
 The functions raise OperationRefused. `read` returns the record as a quorum has it, and raises if the upload has ended.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

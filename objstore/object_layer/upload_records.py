@@ -4,8 +4,6 @@ The client's metadata in a record never changes, but a remembered record shows n
 which marks it has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.names import ClientPath

@@ -6,8 +6,6 @@ API created is in a visible container, and is continued there. The methods raise
 doc/decisions/0085-upload-order.md explains how completions, replacements of parts and aborts are ordered.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress

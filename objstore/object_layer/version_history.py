@@ -1,7 +1,5 @@
 """The interface to the versions of one key, which both formats implement (histories.py)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """Reports a container's state from a daemon to an account server. See doc/formats/servers.md."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from objstore.core.http.headers import title

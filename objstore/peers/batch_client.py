@@ -4,8 +4,6 @@ A server that does not support BATCH gets the requests individually, and is not 
 peer's failure raises no exception: every query yields a response or a NodeFailure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A daemon that deletes expired data must not rely on a clock that is ahead, becau
 node checks it. Every response has a Date header in whole seconds. Servers that do not respond are ignored.
 """
 
-from __future__ import annotations
-
 import calendar
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence

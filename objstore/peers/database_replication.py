@@ -6,8 +6,6 @@ names of another container, invalid metadata or numbers, and an oversized body. 
 wire/replication/replicate_database.py.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ A 404 is no proof, because a database that was lost or quarantined causes the sa
 record of a deletion, because no checksum covers it. The table in doc/architecture.md lists the callers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas

@@ -4,8 +4,6 @@ Requests go to the servers' replication addresses, and failures are returned as 
 doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

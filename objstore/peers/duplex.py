@@ -4,8 +4,6 @@ Small writes are buffered into chunks. read_line() flushes the buffer first, so 
 methods raise PeerError if the peer fails, and every wait has the timeout given to open_duplex().
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from urllib.parse import quote
 

@@ -8,8 +8,6 @@ An exchange completes once, with either `head` or `failure`. The head is the fin
 interim response was requested. A peer's failure raises no exception. The proxy's reads and writes are built on this.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The failure of a request to a server. It is a value rather than an exception, because failures are expected."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.http.client.errors import ConnectTimedOut, PeerTimedOut

@@ -3,8 +3,6 @@
 A failure of the peer is returned, never raised. A call returns None if the peer does not support it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The query of a drive's losses, which all three kinds of storage server respond to (wire/replication/losses.py)."""
 
-from __future__ import annotations
-
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Headers, NodeClient

@@ -12,8 +12,6 @@ cannot arrive later: the daemon will resend it, and late counts would be mistake
 See doc/formats/rings.md and doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress

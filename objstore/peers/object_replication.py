@@ -1,7 +1,5 @@
 """The typed REPLICATE calls to object servers (wire/replication/). Responses are bounded and strictly validated."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

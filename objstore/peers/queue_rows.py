@@ -7,8 +7,6 @@ source of a moving replica and its destination count as one replica, which has a
 See doc/formats/objects.md and doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Unlike unresponsive.py, this sends no probes. A server that responds to OPTIONS 
 databases, and the daemon's next pass will retry it anyway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 SKIP_S = 10.0

@@ -1,7 +1,5 @@
 """Sends a daemon's DELETEs of objects as the records of write batches (wire/write_records.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import unquote

@@ -5,8 +5,6 @@ passed the other fences, and their marks have returned. Every change names the r
 a file that has replaced the replica meanwhile.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Finds the shards of a container for the daemons and tools that call container servers without a proxy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass

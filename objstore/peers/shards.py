@@ -1,7 +1,5 @@
 """The typed calls to the replicas of roots and shards (wire/sharding.py). Containers are named as account/container."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

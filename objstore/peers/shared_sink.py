@@ -1,7 +1,5 @@
 """The sink of a server on the same machine, which takes the object through its memory (wire/shared_upload.py)."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from mmap import mmap

@@ -6,8 +6,6 @@ dropped if enough others remain. Blocks are views of the caller's buffer, shared
 the buffer after push().
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from itertools import islice

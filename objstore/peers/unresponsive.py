@@ -13,8 +13,6 @@ A server that has responded to a probe a moment ago is slow rather than frozen. 
 request that cannot do without it grants it the whole timeout.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Callable, Hashable

@@ -3,8 +3,6 @@
 The same request tells every node that the cluster is in use, which ends the rest of its daemons (daemon/rest.py).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable
 from contextlib import closing

@@ -5,8 +5,6 @@ or an object. A handler returns a Response. Its exceptions are mapped to respons
 exception is logged and becomes a 500. Filters wrap the application, and internal clients call it in the same process.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path

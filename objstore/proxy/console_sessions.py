@@ -4,8 +4,6 @@ A request with a challenge or a console token is rewritten before the first filt
 filters as a wrong key or an unknown token, so they refuse, throttle and record it like any other.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import logging

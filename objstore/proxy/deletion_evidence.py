@@ -3,8 +3,6 @@
 None of them needs the container's listing. This module implements EvidenceService.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import cast
 

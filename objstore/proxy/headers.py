@@ -6,8 +6,6 @@ address (CVE-2026-50221). Account and container servers get only the headers tha
 headers come only from filters, because the gatekeeper has removed the client's own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from objstore.authz.identity import IDENTITY_HEADERS

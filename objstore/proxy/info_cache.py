@@ -15,8 +15,6 @@ If too many replicas are incomplete (wire/incomplete.py), a second fetch asks on
 no rows thus continue while a database is rebuilt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ The proxy always requests JSON and passes the bytes through unchanged. The listi
 format that the client requested.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import closing

@@ -1,7 +1,5 @@
 """What object lock needs to know about the object servers: their time, and whether they enforce locks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from objstore.core.object_lock import LockRefused

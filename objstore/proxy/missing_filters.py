@@ -6,8 +6,6 @@ once, while the pipeline is built (node/assembly.py). A proxy that is not given 
 nothing. Mandatory filters (MANDATORY in middleware/pipeline.py) need no entry here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from urllib.parse import parse_qsl

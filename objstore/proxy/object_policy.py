@@ -1,7 +1,5 @@
 """Determines the storage policy of an object request."""
 
-from __future__ import annotations
-
 from objstore.core.info import ContainerInfo
 from objstore.http.wsgi.environ import Environ
 

@@ -4,8 +4,6 @@ Each server puts the claims into an order of its own. The largest sums count, so
 all live claims. The others may have restarted, or may have missed some.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

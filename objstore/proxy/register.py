@@ -6,8 +6,6 @@ The names are reserved, so the proxy refuses them in a client's path whatever th
 the value off the drives, and proves that a node of this cluster wrote it. Every write is conditional.
 """
 
-from __future__ import annotations
-
 import base64
 import zlib
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Builds the client's response from the responses of the replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.consistency.quorum import majority

@@ -7,8 +7,6 @@
 Names are parsed once (http.environ.client_path_of), and the account name's length is checked here.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.core.constraints import check_name

@@ -5,8 +5,6 @@ a request and names a ring location. This module, and those that it delegates to
 and timeouts. Objects are read and written through policy_types/, which builds on the requests of this module.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import random

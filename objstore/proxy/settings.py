@@ -3,8 +3,6 @@
 Where a default differs from Swift's, the option's description says why.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields, replace
 
 from objstore.config.settings import (

@@ -19,8 +19,6 @@ becomes in sync. The second round, RING_KNOWN_S later, fetches such writes. The 
 partition has arrived, and the move cannot end before that (cluster/health/convergence.py).
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -17,8 +17,6 @@ The values are in <kind>.recon. Their loss only delays reclaiming.
     "horizon_survey": [<digest of the drives>, <time of the survey>, <oldest record, or 0>]
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

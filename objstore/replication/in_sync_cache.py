@@ -17,8 +17,6 @@ Swift's servers and older objstore servers never return a token, so they never r
 after at most LIFE_S.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import os

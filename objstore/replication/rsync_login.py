@@ -5,8 +5,6 @@ the daemons therefore either require a password that is derived from it, or serv
 (cluster/trust/rsync_access.py). Where rsync is not used, the replicators send the same data over HTTP.
 """
 
-from __future__ import annotations
-
 import os
 
 from objstore.core.traffic import TrafficMode, TrafficPolicy

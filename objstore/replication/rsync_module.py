@@ -5,8 +5,6 @@ brackets. A template must name a daemon, as HOST::MODULE or rsync://HOST[:PORT]/
 as a local directory or an ssh host is refused. See doc/formats/replication.md.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 

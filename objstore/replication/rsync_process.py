@@ -4,8 +4,6 @@ The rsync daemon knows nothing of a drive's circuit breaker. While it waits for 
 of the replicator's jobs and a thread of the sending drive. The sender therefore polls the peer's storage server.
 """
 
-from __future__ import annotations
-
 import subprocess
 import threading
 from collections.abc import Callable

@@ -14,8 +14,6 @@ keep a core busy. The scrubber therefore works in three ways:
 The auditors eventually read everything, and find data that is present but damaged.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -1,7 +1,5 @@
 """The mark by which a ring's devices name their group (cluster/rebalance/drive_groups.py). Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.ring.model import Device

@@ -4,8 +4,6 @@ A partition that arrives without a move is otherwise an added replica, which has
 (replication/losses/inheritance.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A daemon works on a drive if the drive's replication address is a local one, and
 ini file the daemon was started with. Several nodes on one host have different ports.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection, Mapping
 from functools import cache

@@ -8,8 +8,6 @@ number from the position, and data on a handoff is found only if all nodes look 
 doc/formats/rings.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 from array import array
 from collections.abc import Hashable, Iterator, Mapping, Sequence

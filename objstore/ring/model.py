@@ -5,8 +5,6 @@ partition. It comes from load() in formats/ring_file.py or from a builder's to_r
 does not.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

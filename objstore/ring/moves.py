@@ -7,8 +7,6 @@ move. The list is an additional key in the JSON header of a ring file, which Swi
     "objstore_moves": [{"from": 2, "to": 4, "partitions": [7, 19, 23]}, …]
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from typing import Any

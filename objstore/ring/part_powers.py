@@ -1,7 +1,5 @@
 """The partition power of each policy, by which a storage engine maps hashes to partitions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

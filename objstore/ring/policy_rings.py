@@ -4,8 +4,6 @@ The position of a primary is the index of its fragment. With another number of r
 partition twice, servers would disagree with the stored fragments about those positions.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -4,8 +4,6 @@ There is no background task: an access checks the file with stat(), at most once
 replaces a valid ring. See doc/formats/rings.md.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import os

@@ -4,8 +4,6 @@ This is the only module that imports crc32c, anycrc and xxhash. Their C code run
 fast as MD5. Object metadata and footers hold the CRC32C as 8 lower-case hex digits.
 """
 
-from __future__ import annotations
-
 import hashlib
 import importlib
 import os

@@ -1,7 +1,5 @@
 """The clock seam: wall-clock time for timestamps and monotonic time for deadlines. Tests pass a SimClock."""
 
-from __future__ import annotations
-
 import time
 from typing import Protocol
 

@@ -5,8 +5,6 @@ deletes data or ends a lock because of the time passes that time through confirm
 such as a command, the functions here believe the wall clock.
 """
 
-from __future__ import annotations
-
 import time
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ log or use green primitives, because native and green threads would deadlock on 
 Every wait either has a deadline or runs in a green thread that its owner kills.
 """
 
-from __future__ import annotations
-
 import collections
 import logging
 import os

@@ -9,8 +9,6 @@ message that is sealed with the counter 0.
 Argon2id needs 64 MiB and about 100 ms, so a server must call these functions in a thread.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 from collections.abc import Callable, Iterator

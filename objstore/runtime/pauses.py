@@ -5,8 +5,6 @@ which every handshake reports (wire/handshake.py). The connections from before t
 reaches no other node without a handshake. That is held until the process has been checked (node/rollback_watch.py).
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -1,7 +1,5 @@
 """Waits for a condition in a thread that may block."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

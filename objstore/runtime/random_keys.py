@@ -1,7 +1,5 @@
 """Random keys that users pass to other programs."""
 
-from __future__ import annotations
-
 import secrets
 
 

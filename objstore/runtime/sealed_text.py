@@ -4,8 +4,6 @@ The key is derived from the secrets in swift.conf and from a purpose. A sealed t
 and the output of AES-256-GCM.
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 from base64 import b64decode, b64encode

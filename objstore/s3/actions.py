@@ -4,8 +4,6 @@ The result covers the operation's subrequests on its own bucket or object. Subre
 operations of their own (authz/request_parser.py).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from contextlib import suppress

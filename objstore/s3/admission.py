@@ -1,7 +1,5 @@
 """Applies the bucket's settings (authz/admission.py) to the attributes that a client's request states."""
 
-from __future__ import annotations
-
 from objstore.authz.admission import AccessRoute, AclsDisabled, VersionAccess, VersionEffect, VersionState, admit
 from objstore.authz.admission_check import bucket_terms
 from objstore.core.names import ClientPath

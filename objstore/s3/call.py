@@ -7,8 +7,6 @@ the rest of the pipeline as the user who signed, so the same permissions apply t
     call.subrequest("HEAD", key="other")    an additional subrequest
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

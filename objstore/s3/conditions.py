@@ -6,8 +6,6 @@ arrived, unless the object is unchanged. The proxy then stores the object only i
 The proxy handles `If-None-Match: *` by itself, except in a copy, where the Swift API would apply it to the source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

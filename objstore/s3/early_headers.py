@@ -4,8 +4,6 @@ They are predicted from what the operation is about to store. The id of the new 
 has chosen. If that has not got so far, the id is chosen here, and the object layer uses it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.authz.original_time import ORIGINAL_TIME_KEY

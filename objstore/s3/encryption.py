@@ -5,8 +5,6 @@ a response reports only what that filter has reported. A proxy without the filte
 (proxy/missing_filters.py).
 """
 
-from __future__ import annotations
-
 import json
 import os
 from base64 import b64decode

@@ -4,8 +4,6 @@ The rules come from the bucket's info that the request has already looked up, so
 dictionary lookup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import quote
 

@@ -1,7 +1,5 @@
 """Converts any exception into an S3 error response, which is XML with a code that clients know."""
 
-from __future__ import annotations
-
 import logging
 
 from objstore.core.activity.redaction import abbreviated

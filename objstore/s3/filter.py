@@ -7,8 +7,6 @@ A host name under website_domain belongs to neither API, and website/endpoint.py
 The paths of MinIO's admin API never name an object (minio_admin/endpoint.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial

@@ -12,8 +12,6 @@ Source: docs.aws.amazon.com/AmazonS3/latest/API/API_CopyObject.html, and the pag
 CompleteMultipartUpload.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field

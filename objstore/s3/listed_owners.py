@@ -1,7 +1,5 @@
 """The owners of objects in listings. A row repeats the owner in its object's ACL, unless that is the bucket's owner."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import unquote

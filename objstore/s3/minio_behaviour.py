@@ -11,8 +11,6 @@ the Swift API and authorization, which lie below this package, and therefore tra
     drop_leading_slash    http/wsgi/leading_slash.py
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

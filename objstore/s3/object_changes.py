@@ -5,8 +5,6 @@ concurrent changes the later one wins, with the metadata that it read. The POST 
 never gives that metadata to a concurrent upload (storage/metadata_merge.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from objstore.core.version_names import is_plain_time

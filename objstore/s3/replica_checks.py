@@ -1,7 +1,5 @@
 """The checks of a version from another cluster against S3's limits, and the form in which it is admitted."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from urllib.parse import unquote

@@ -1,7 +1,5 @@
 """The client that sends replicas to a bucket, and the evaluation of its permissions for each key."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from dataclasses import replace

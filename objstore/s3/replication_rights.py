@@ -4,8 +4,6 @@ The daemon checks each version against the rights of its rule's author (containe
 here refuse a rule that could not work, and keep other users from widening or redirecting what an author exports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import cache

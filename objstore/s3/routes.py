@@ -5,8 +5,6 @@ read or changed. Such a request must never fall through to the operation without
 overwrite or delete.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The check of a retention is atomic. Container servers have no conditional write,
 directly before it is stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The settings of [filter:s3api]. A setting that Swift also has uses Swift's name."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ through the Swift API claims it when it is first shared, through either API, so 
 for names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any

@@ -5,8 +5,6 @@ old versions, and a policy that denies the same request for current objects, or 
 name, refuses it too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from objstore.authz.admission import AccessRoute, VersionAccess, VersionEffect, admit

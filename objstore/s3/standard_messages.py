@@ -4,8 +4,6 @@ They are part of the protocol, down to their full stops. A response has such a m
 store's own explanation in the element Detail. Any other error has the explanation as its message.
 """
 
-from __future__ import annotations
-
 from objstore.s3.minio_behaviour import MinioBehaviour
 from objstore.s3.protocol.errors import CODES, S3Error
 

@@ -4,8 +4,6 @@ A step is authorized, limited and announced like a request that the client has s
 of the client's request, except for those that the extension passes on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any

@@ -11,8 +11,6 @@ s3/operations/console.py adds operations that S3 lacks, and s3/token_uploads.py 
 Changes use POST, because a server without this feature would treat a PUT or DELETE as one of the container itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from objstore.authz.iam.principal import PRINCIPAL

@@ -12,8 +12,6 @@ The requests run S3's operations (s3/operations/tagging.py) and are authorized a
 Swift API's format.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable

@@ -7,8 +7,6 @@ pipeline. A creation with the tag of an open upload returns that upload, so resu
 permission to list the bucket. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from itertools import islice

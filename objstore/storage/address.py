@@ -1,7 +1,5 @@
 """The address of an object on a drive, and the valid forms of its parts."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

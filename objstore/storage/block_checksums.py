@@ -12,8 +12,6 @@ twice the size, and the last one is the CRC32C of the whole body.
 The last field binds the table to one body. A table that is damaged, or belongs to another body, counts as missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol

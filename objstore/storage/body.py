@@ -1,7 +1,5 @@
 """The interface through which the server and the daemons read the stored bytes of an object."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from objstore.runtime.checksum import crc32c

@@ -4,8 +4,6 @@ It works with every engine: records come from the packed index, and files from t
 the drive, and raises OSError, DeviceUnavailable or PowerMismatch.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ it covers the plaintext. A fragment is only a part of what it covers. An empty o
 upload, and then has the checksum of that upload.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Mapping
 from typing import NamedTuple

@@ -12,8 +12,6 @@
 Paths are str, because they are passed directly to system calls thousands of times per second.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The conversion makes passes over the drive's partitions, until a whole pass find
 anywhere, and it continues from the last progress that its caller has kept. Servers and daemons keep using the drive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 

@@ -6,8 +6,6 @@ All processes of a node go by this record, because they load a new ring at diffe
 higher power in the ring raises the record, and nothing lowers it.
 """
 
-from __future__ import annotations
-
 import os
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The walk proceeds in the order of the names, so a page continues where the previ
 changes nothing, and blocks on the drive.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

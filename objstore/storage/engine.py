@@ -9,8 +9,6 @@ Every call may block on a drive, so a server makes it in a native thread of that
 primitives. Expected outcomes are returned as values (Absent), and errors are those of core/errors.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Only this module and inspection.py may import an engine's package (tests/unit/te
 a row here, an inspector there, and a value of `diskfile_module` in config/cluster.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial

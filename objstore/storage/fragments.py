@@ -4,8 +4,6 @@ resolve.py decides which fragments are live, and which version is committed. Thi
 decides what a commit or a removal has to change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from objstore.core.timestamp import Timestamp

@@ -6,8 +6,6 @@ on drives therefore has an inspector that recognizes its own format, and the fun
 `top` is the directory of one policy on one drive (drive.py). Any call blocks for as long as the drive stalls.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from pathlib import Path

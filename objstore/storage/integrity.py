@@ -4,8 +4,6 @@ An object is corrupt only if it contradicts itself. Something that cannot be che
 unknown header, is never a reason for quarantine. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.runtime.checksum import crc_text, parse_crc

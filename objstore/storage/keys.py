@@ -4,8 +4,6 @@ The functions take the entries as a KeyRecords, which an engine provides. Positi
 doc/decisions/0074-version-entries.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple, Protocol
 

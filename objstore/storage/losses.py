@@ -5,8 +5,6 @@ object, which is the live set of its stored and its marked names together, so th
 Replication sees only the stored names, and therefore brings the lost ones back. See decision 82.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

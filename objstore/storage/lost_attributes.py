@@ -1,7 +1,5 @@
 """The search for proof that a whole drive has lost its extended attributes (ring/identity/attribute_mark.py)."""
 
-from __future__ import annotations
-
 import errno
 from itertools import islice
 from pathlib import Path

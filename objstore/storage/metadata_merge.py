@@ -14,8 +14,6 @@ A server adds its own S3 attributes, such as the ACL, to a POST that does not se
 belong to the replaced body. CARRIED therefore names them and their body, and a later body keeps its own instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.timestamp import Timestamp

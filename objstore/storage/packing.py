@@ -5,8 +5,6 @@ suffixes. An object counts as packed if its live data or tombstone is. Like the 
 call may block on the drive, and raises OSError or DeviceUnavailable if the drive fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from typing import NamedTuple, Protocol, runtime_checkable

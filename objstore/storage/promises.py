@@ -17,8 +17,6 @@ A promise whose write never arrived shows that another server may have that writ
 (temporaries.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from hashlib import sha256
 from typing import NamedTuple

@@ -7,8 +7,6 @@ See doc/formats/objects.md.
 This module also counts what is in quarantine, including databases (db/quarantine.py).
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

@@ -4,8 +4,6 @@ A tombstone is reclaimed when it has reached the reclaim age, but it ages only w
 horizon is the time up to which that is known (replication/horizon.py). Deletions in databases follow the same rule.
 """
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Clients work with whole objects. Replicas are compared and repaired part by part
 later POSTs have separate timestamps. See doc/formats/replication.md.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

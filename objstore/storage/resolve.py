@@ -23,8 +23,6 @@ Names of any other form are left alone and reported as unexpected. They include 
 fragments beside a whole body. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The values with which inspection.py finds and reads every write on a drive, without an engine, an index or a lock."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The Batch of an engine whose writes cannot share a sync."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.storage.address import ObjectAddress

@@ -1,7 +1,5 @@
 """The description of one stored write, for tools that are given the path of a file (inspection.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple

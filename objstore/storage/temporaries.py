@@ -7,8 +7,6 @@ upload stalls for longer than the age limit and its file is removed, the upload 
 These functions run in native threads. See doc/formats/names.md and doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterable

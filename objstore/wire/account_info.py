@@ -14,8 +14,6 @@ account was deleted, and clients get 410. The distinction matters, because a wro
 containers. The same header accompanies the 403 for a PUT of a deleted account, and the 204 for an account's DELETE.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.http.headers import is_true, title

@@ -19,8 +19,6 @@ As an extension, one request stores the rows of many containers, even if the acc
     202; 404 if the account does not exist; 405 from other servers
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import NamedTuple

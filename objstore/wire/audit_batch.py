@@ -4,8 +4,6 @@ An entry has the content type AUDIT_BATCH. Its etag column holds {"lines": TEXT}
 lines, compressed with zlib and encoded in Base64. An earlier release leaves such an entry in the queue.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib

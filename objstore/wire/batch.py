@@ -14,8 +14,6 @@ The items are executed independently, some of them concurrently, and the failure
 others. peers/batch_client.py sends the request and object/handlers/batch.py handles it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

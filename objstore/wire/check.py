@@ -7,8 +7,6 @@ The server keeps no state between requests, and bounds the work of each. It repo
 meaning of names and headers to the caller.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from enum import StrEnum

@@ -19,8 +19,6 @@ uses a GET for every object that is not here or does not arrive.
 proxy/filter_services/small_objects.py sends the request and object/handlers/collect.py handles it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple

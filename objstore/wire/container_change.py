@@ -33,8 +33,6 @@ A row or a shard range creates its container if that is in a system account, or 
     > X-Backend-Auto-Create: true
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.http.headers import is_true, title

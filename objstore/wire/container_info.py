@@ -24,8 +24,6 @@ Every other response also has:
                                              0=12/4096 1=3/512
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import NamedTuple

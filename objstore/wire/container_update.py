@@ -17,8 +17,6 @@ pending, which the object-updater sends later. Rows of the system's queues have 
 them sends them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple

@@ -25,8 +25,6 @@ A client's PUT or DELETE of an entry is checked against the whole key:
     < X-Backend-Objstore-Removed-Marker: yes                  the DELETE has removed a delete marker
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from enum import Enum

@@ -17,8 +17,6 @@ timestamps of its states follow from the one in its name, so that no clock decid
 An event therefore supersedes the withdrawal of its intent. See doc/decisions/0036-events.md.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field

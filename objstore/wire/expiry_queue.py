@@ -16,8 +16,6 @@ rows are thus spread over a hundred containers, and every node computes the same
 of the second kind, so the writer of such an entry may choose any of the hundred.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.core.hashing import HashSecrets

@@ -32,8 +32,6 @@ The responses to all of these, and to TIMES, PROMISE and POST, list everything t
     < X-Objstore-Versions: 1795238399.00000#2,1795238391.60553#2#d,1795238393.86253#meta      or <timestamp>#ts
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence

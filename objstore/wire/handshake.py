@@ -16,8 +16,6 @@ A nonce begins with its sender's wall clock, by which a machine notices that it 
 Swift and earlier releases respond to the hello as to any `OPTIONS /`. See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 import secrets

@@ -1,7 +1,5 @@
 """Parsers for header values. A missing or invalid value raises a BadRequest that names the header. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from objstore.core.errors import BadRequest

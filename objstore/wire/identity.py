@@ -15,8 +15,6 @@ confirms its identity in its response to `OPTIONS /`:
 Swift and earlier releases neither send nor check these headers. See doc/decisions/0028-cluster-and-drive-identity.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 from functools import lru_cache
 

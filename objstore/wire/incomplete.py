@@ -7,8 +7,6 @@ instead of any 404, it responds with 503 and X-Backend-Objstore-Damaged (wire/re
     X-Backend-Objstore-Accepts-Loss: settings      the caller repairs the replica, and needs nothing
 """
 
-from __future__ import annotations
-
 from objstore.core.http.headers import title
 
 ACCEPTS_LOSS = "x-backend-objstore-accepts-loss"

@@ -1,7 +1,5 @@
 """The query of a listing that the proxy requests from a container server. Selection.allow_reserved is a header."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.http.headers import is_true

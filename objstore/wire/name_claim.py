@@ -10,8 +10,6 @@
 The check and the write are one transaction. See doc/decisions/0020-bucket-names.md.
 """
 
-from __future__ import annotations
-
 CLAIM = "CLAIM"
 ACCOUNT = ".buckets"
 """The account of the containers that hold the claims."""

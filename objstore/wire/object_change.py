@@ -23,8 +23,6 @@ Some of these headers also apply to PUT (object_put.py).
 update_targets.py describes where the rows of a change are sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.errors import BadRequest

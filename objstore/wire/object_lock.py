@@ -11,8 +11,6 @@ A server that does so announces it in its response to OPTIONS:
     X-Objstore-Object-Lock: yes
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from objstore.core.object_lock import LOCK

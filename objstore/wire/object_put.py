@@ -39,8 +39,6 @@ all data is on disk, and a second chunked body with X-Document: put commit makes
 Lines end with CRLF. The CRLF before a boundary belongs to the boundary. shared_upload.py describes another extension.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable, Mapping

@@ -24,8 +24,6 @@ The proxy can thus recognize a copy that is older than a deletion on another rep
 the timestamps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from objstore.core.http.headers import is_true

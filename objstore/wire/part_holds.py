@@ -9,8 +9,6 @@ reuses its names, so the number of removed rows stays small. The expirer waits G
 protects the downloads that have no hold yet. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 

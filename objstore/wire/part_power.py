@@ -6,8 +6,6 @@ While a power is being increased, the same number means different partitions to 
 do not send the header.
 """
 
-from __future__ import annotations
-
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import title
 from objstore.core.part_power import HASH_BITS

@@ -15,8 +15,6 @@ The first two responses also have these headers. The first shows that a server c
 proxy/readiness/ and proxy/consistency/row_quorum.py send the request, and http/wsgi/drive_probe.py handles it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple

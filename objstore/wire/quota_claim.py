@@ -17,8 +17,6 @@
 A claim ends by itself after LIFE_S. The server reads no database. See middleware/limits/upload_claim.py.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -15,8 +15,6 @@ unknown policy, an object server returns 503 and a container server 400. A 503 w
 `X-Backend-Objstore-Damaged: yes` says that the drive has lost the requested data, and is no fault of the server.
 """
 
-from __future__ import annotations
-
 from objstore.core.http.headers import title
 
 POLICY_INDEX = "x-backend-storage-policy-index"

@@ -8,8 +8,6 @@ one replica, so the reader keeps a cursor for each database id. A cursor also ha
 database that is restored from a backup keeps its id and assigns the same ROWIDs again.
 """
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Mapping, Sequence

@@ -11,8 +11,6 @@ They are operations of SHARD (sharding.py). Each gets 200 with the ReplicaSeal t
 The number 0 needs no ID.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 SEAL = "x-backend-objstore-seal"

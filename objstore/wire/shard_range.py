@@ -37,8 +37,6 @@ with the container's name. In a bucket, the bounds apply to the key of an entry 
 many of these rows are not listed.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from enum import IntEnum

@@ -5,8 +5,6 @@ second database, which is a range in the state FOUND. Databases are named as acc
 wherever the key does (core/entry_bounds.py).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -14,8 +14,6 @@ All but the first and the third get 404 if there is no database. A generation is
 seals.py has further operations.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple

@@ -22,8 +22,6 @@ server. A server that can read the window offers that address, and everything el
     > X-Objstore-Shared-Memory: <address>         in the request; the window is the first 8 MiB of that file
 """
 
-from __future__ import annotations
-
 SHARED_MEMORY = "x-objstore-shared-memory"
 BLOCK_COUNT = 2
 WINDOW_BYTES = 8 << 20

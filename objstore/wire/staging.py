@@ -25,8 +25,6 @@ in the proxy's memory (runtime/shared_memory/memory_file.py). Its confirmation, 
     result  201; DECLINED if the server cannot read the file or does not know the record
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, NamedTuple
 

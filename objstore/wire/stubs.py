@@ -9,8 +9,6 @@
 The mark is part of the User-Agent so that requests for other objects need no further header.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.stubs import STUB

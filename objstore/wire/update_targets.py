@@ -28,8 +28,6 @@ among them (proxy/write/update_targets.py).
                                          container's replicas, also for those that it would skip as slow
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple, Protocol

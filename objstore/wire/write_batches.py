@@ -19,8 +19,6 @@ An object server sends no container update for a record. The caller delivers the
 The server stores the row as an async pending if the confirmation does not arrive.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from collections.abc import Iterable, Mapping, Sequence

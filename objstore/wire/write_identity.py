@@ -3,8 +3,6 @@
 Object servers, quorum reads and the reconstructor all use it. Header names are in lower case.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -29,8 +29,6 @@ The record of a PUT may name a staged body in its headers (staging.py), and then
 and that of its commit, is device/policy index/any text, and holds no other write.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple

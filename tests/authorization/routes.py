@@ -4,8 +4,6 @@ A route prepares the key `k` of a Case, and returns the function that makes the 
 rule is set between the two.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import hmac

@@ -1,8 +1,6 @@
 """A simulated browser user. It finds and waits for elements by text and labels, as a person or a screen reader does,
 and never by class or id."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Callable, Iterator, Sequence

@@ -8,8 +8,6 @@ FOLDER/<page>-<width>-<light|dark>.png. PAGE selects pages. --doc updates the im
 Requires Chromium.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import struct

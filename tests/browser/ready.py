@@ -6,8 +6,6 @@ Prints the median, minimum and maximum milliseconds from the page request, and t
 Requires Chromium.
 """
 
-from __future__ import annotations
-
 import statistics
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """`python -m tests.clients [--files 3000] [--large-mib 1024]`: installs the clients and runs the scenario."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

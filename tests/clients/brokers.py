@@ -1,7 +1,5 @@
 """Real message brokers on loopback, each with a login, a plain port and a TLS port."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

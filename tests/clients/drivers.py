@@ -1,7 +1,5 @@
 """`swift` and `rclone` as a user runs them: upload, list and download a tree, with the cluster's own credentials."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Mapping, Sequence

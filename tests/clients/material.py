@@ -1,7 +1,5 @@
 """The data that the clients upload: real files, one large file, and names that have broken other stores."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

@@ -3,8 +3,6 @@
 Each must use only the credentials given here, because some would otherwise query the host's metadata service.
 """
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from typing import Protocol

@@ -1,8 +1,6 @@
 """The scenario: each client uploads a tree and a large file while a storage node dies and stays dead, lists, downloads
 and compares every hash; then the node comes back and every object is still readable."""
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 import tempfile

@@ -5,8 +5,6 @@ Swift always reads /etc/swift, so it runs in its own mount namespace with a copy
 This requires root.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import shutil

@@ -3,8 +3,6 @@
 As in swift_peer.py, each program runs in a mount namespace whose /etc/swift is ours, so this needs root.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

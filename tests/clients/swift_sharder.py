@@ -2,8 +2,6 @@
 our clusters. This is the situation of an operator who replaces Swift's servers with ours, node by node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path

@@ -3,8 +3,6 @@
 Python clients get a venv each. npm, Maven, Go and conda-forge provide some others, and apt provides the rest.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -4,8 +4,6 @@ The tests are skipped with a reason where namespaces cannot be created. unit/clu
 the rules alone.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -1,7 +1,5 @@
 """The cluster's configuration on real processes."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -3,8 +3,6 @@
 The tests check the direct response of each replica, and the final contents of the drives.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

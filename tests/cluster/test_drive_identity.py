@@ -1,7 +1,5 @@
 """Which folders are a node's drives: misplaced drives, unrelated folders beside the drives, and removed nodes."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

@@ -1,7 +1,5 @@
 """Drives of a running cluster: added, drained, removed and replaced while a client writes and reads."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

@@ -4,8 +4,6 @@ Reads and writes continue with one of three nodes down. No acknowledged write is
 served as intact.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import socket

@@ -1,7 +1,5 @@
 """tests/support/final_check.py detects and correctly names every kind of deliberately injected damage."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Changes of one drive of an erasure-coded policy, with the real commands: which fragments move, and how."""
 
-from __future__ import annotations
-
 import json
 import random
 import time

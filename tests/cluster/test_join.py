@@ -1,7 +1,5 @@
 """Machines that join to form one cluster, as real processes with one loopback address each."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,8 +1,6 @@
 """Objects as locks: clients acquire and release a lock by creating and deleting it while nodes die. Two never hold
 it."""
 
-from __future__ import annotations
-
 import hashlib
 import random
 import threading

@@ -1,8 +1,6 @@
 """A drive is added or replaced, and another one is lost: no request fails, and the change reports what it
 waits for (doc/decisions/0027-joint-quorums.md)."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections import Counter

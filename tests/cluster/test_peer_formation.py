@@ -1,8 +1,6 @@
 """Nodes form a cluster from the settings that the Helm chart renders, and keep it through changes of address and the
 loss of volumes. Each node runs in its own network namespace with its own hosts file."""
 
-from __future__ import annotations
-
 import hashlib
 from contextlib import ExitStack
 

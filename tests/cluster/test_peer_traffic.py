@@ -1,7 +1,5 @@
 """Authentication and encryption of the traffic between machines, however their cluster was formed."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 

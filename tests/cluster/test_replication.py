@@ -4,8 +4,6 @@ Every test runs on real processes, once with rsync and once with ssync, and chec
 rsync variants are skipped with a reason if rsync is missing and cannot be installed.
 """
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The rsync daemon of `objstore up`: the transfers that it accepts and the access that it denies. Requires rsync."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,8 +1,6 @@
 """Account and container databases that are missing, truncated, garbage or foreign, and containers that are deleted and
 recreated while nodes are down. Rows, counts and totals are correct again after rounds of passes."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

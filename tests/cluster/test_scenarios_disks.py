@@ -1,7 +1,5 @@
 """Drives that are emptied, replaced, swapped, pulled, full or broken, in a cluster that rounds of passes repair."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Daemons and rsync are killed with SIGKILL in mid-work. Nothing is lost, and the next pass completes the work."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -4,8 +4,6 @@ The cluster converges when the node returns. Unit tests cover individual invalid
 test_replicate_lies.py); here real processes receive them.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -4,8 +4,6 @@ All scenarios share one cluster without daemons. Each has its own container and 
 cluster (tests/support/final_check.py).
 """
 
-from __future__ import annotations
-
 import os
 import threading
 

@@ -4,8 +4,6 @@ Each node has its own proxy. The tests are skipped with a reason where namespace
 and test_scenarios_nodes.py then still cover partitions, by killing processes.
 """
 
-from __future__ import annotations
-
 from array import array
 
 import pytest

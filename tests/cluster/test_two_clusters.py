@@ -1,7 +1,5 @@
 """A second cluster takes the ports of a stopped node. Neither cluster stores, counts or lists the other's data."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

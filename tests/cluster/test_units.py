@@ -5,8 +5,6 @@ then reports the result. The servers listen on all addresses, as by default, in 
 network cannot be created and they listen on loopback.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """Runs an operation up to each of its effects, and inspects every legal state that a power cut could leave there."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The command of the campaign. See __init__.py."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import signal

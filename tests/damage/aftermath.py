@@ -1,7 +1,5 @@
 """Compares the drives before the damage, after it, and at the end of a run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Directed damage, for faults that random seeds rarely meet. `python -m tests.damage --case NAME` runs one."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 A new kind of file needs a row here, or test_damage.py fails.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from enum import Enum, auto

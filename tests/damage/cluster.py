@@ -5,8 +5,6 @@ The directory is the one that `objstore init` creates, and the servers and daemo
 handshake between servers, rsync and uploads through shared memory do not run.
 """
 
-from __future__ import annotations
-
 import io
 from collections import Counter
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """Reads what a drive holds without the servers, and without changing it. Damaged parts are left out."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

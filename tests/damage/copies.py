@@ -1,7 +1,5 @@
 """Copies a stopped cluster's directory so that the copy does not count as restored from a backup."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Chooses the damage of a seed, and inflicts it. The file keeps its modification time, as with a failing drive."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

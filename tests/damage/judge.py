@@ -5,8 +5,6 @@ several models, and accepts a response if each key in it agrees with one of them
 each key at most once after the damage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """The violations that doc/known-limits.md admits. None concerns tolerated damage."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

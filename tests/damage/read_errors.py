@@ -1,7 +1,5 @@
 """Makes a block of a file unreadable, for Python's system calls and for SQLite's, until it is written again."""
 
-from __future__ import annotations
-
 import _sqlite3
 import builtins
 import ctypes

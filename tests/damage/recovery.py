@@ -1,7 +1,5 @@
 """Ends a run beyond tolerance as an operator would, and verifies that the store is then healthy and consistent."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from hashlib import md5
 from urllib.parse import quote

@@ -1,7 +1,5 @@
 """Builds the stores and runs the trials, each in a forked child, so that the same seed always gives the same run."""
 
-from __future__ import annotations
-
 import _strptime  # noqa: F401  (every run would import it)
 import gc
 import logging

@@ -4,8 +4,6 @@ Every key begins with the name of its bucket and is no part of another key, so t
 or a row shows which key it belongs to.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64encode

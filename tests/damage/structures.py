@@ -3,8 +3,6 @@
 The parsers follow doc/formats and https://www.sqlite.org/fileformat2.html, and expect an undamaged file.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import struct

@@ -1,7 +1,5 @@
 """One run: it damages a copy of the store, writes, lets the daemons work for more than a week, and reads everything."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field

@@ -8,8 +8,6 @@
 It knows only the Swift API, not the server. Every client addresses the account of `owner` by default.
 """
 
-from __future__ import annotations
-
 import hashlib
 import http.client
 import itertools

@@ -9,8 +9,6 @@ users.toml names who does what, each as `name = ["account:user", "key"]`: owner 
 without rights), stranger (owner of another account), reseller (administrator of all). Without it they are those below.
 """
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The commands for users, run in this process against the endpoint under test, and a relay that cuts connections."""
 
-from __future__ import annotations
-
 import io
 import json
 import socket

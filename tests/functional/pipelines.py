@@ -1,7 +1,5 @@
 """Pipelines that the suites of this package need."""
 
-from __future__ import annotations
-
 from tests.support.cluster import Cluster
 
 _OPTIONAL = ("crossdomain", "domain_remap", "etag_quoter")

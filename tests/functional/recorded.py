@@ -1,7 +1,5 @@
 """A cluster that is configured like the recorded one, and the replay of a recorded conversation against it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

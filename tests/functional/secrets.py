@@ -4,8 +4,6 @@ The client (api.py) records them and searches every error response for them. The
 logs for all of them at the end of the run.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Single account, container and object servers on one set of drives, started by their own commands."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Copies of this checkout, whose files and environments a test may change."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

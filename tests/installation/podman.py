@@ -5,8 +5,6 @@ default seccomp profile, which Debian's package of Docker's source contains, and
 of their own. All of this requires root and micromamba.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import resource

@@ -3,8 +3,6 @@
 It prints a line for each seed, so an interrupted range can be continued. The exit code is 1 if a run has failed.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

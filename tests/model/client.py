@@ -4,8 +4,6 @@ Each method has the name and the arguments of an operation in spec/store.py, exc
 references by the store's own ids. A method raises Failed if a request gets an error.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from base64 import b64encode

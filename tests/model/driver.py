@@ -1,7 +1,5 @@
 """What the runner needs of the clusters under test. simulated.py and processes.py provide it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """Compares the facts that the model expects with those of a response."""
 
-from __future__ import annotations
-
 from tests.model.spec.values import ANY_ID, NULL, Id
 
 

@@ -5,8 +5,6 @@ combinations are common in some seeds (swarm testing). The generator does not kn
 therefore name a missing bucket, a deleted version or a full quota, and must then be refused.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Collection
 from itertools import count

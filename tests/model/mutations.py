@@ -1,7 +1,5 @@
 """Faults that objstore once had between its features. Each mutation reverts the fix, and the model must notice that."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.container.passes.copier import nominations

@@ -1,7 +1,5 @@
 """The result of one run of a program."""
 
-from __future__ import annotations
-
 import traceback
 from dataclasses import dataclass, field
 

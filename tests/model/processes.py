@@ -3,8 +3,6 @@
 Their clocks are right, their days cannot pass, and a request can be held up only in its body.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import random

@@ -7,8 +7,6 @@ put(key='a', data=1, api='swift')
 Without `engine` and `native` in its setup, a program runs on clusters with the settings of a new one.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Collection
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ The model knows a destination only at its recovery point, so the runner waits fo
 it. Every program ends by reading everything at both sites, deleting it, and asking the driver for what is left.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress

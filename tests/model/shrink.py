@@ -1,7 +1,5 @@
 """Shrinks a failing program: it removes steps and then arguments for as long as the same kind of failure remains."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from tests.model.outcome import Outcome

@@ -1,7 +1,5 @@
 """The driver for the simulator (tests/sim). Import it only after tests.sim.host.install()."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection
 from contextlib import suppress

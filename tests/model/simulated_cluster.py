@@ -1,7 +1,5 @@
 """One simulated cluster for the model: the simulator's World with a real pipeline, and its invisible changes."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

@@ -4,8 +4,6 @@ That code expects the directory of `objstore up`. The stand-ins here replace the
 scan of the drives for accounts, the users, the cluster key, and the TCP connection of the messages between the sites.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import nullcontext

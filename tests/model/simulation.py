@@ -1,7 +1,5 @@
 """Runs programs in the simulator, each in a forked child, so that the same program always gives the same run."""
 
-from __future__ import annotations
-
 import _strptime  # noqa: F401  (every run would import it)
 import gc
 import json

@@ -4,8 +4,6 @@ Each line has a request (the user, the port and the request itself) and its resp
 status is kept. Headers are kept only if they do not change between requests.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

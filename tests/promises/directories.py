@@ -8,8 +8,6 @@ That release creates and fills a cluster (everything.py), all its processes are 
 release then reopens the directory. Its responses after the daemons have converged are the reference for later releases.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Stores one of everything in a cluster: fill(), fill_configured(), then leave_undone() for pending daemon work."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

@@ -3,8 +3,6 @@
 Every period is about a century long, because the recorded directories get older every day.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

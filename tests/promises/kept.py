@@ -1,7 +1,5 @@
 """kept.txt lists everything that any release has offered (surface.py), one item per line. It only grows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 

@@ -10,8 +10,6 @@ A line that starts with a letter names a module. The indented lines below it are
     Source: close read                A protocol, with the members that an implementation has.
 """
 
-from __future__ import annotations
-
 import dis
 import enum
 import inspect

@@ -4,8 +4,6 @@ python/RELEASE.txt has the lines of python_api.py that a release added or change
 doc/python.md listed in that release, and later files have those that it gains.
 """
 
-from __future__ import annotations
-
 import importlib
 import inspect
 import pkgutil

@@ -1,7 +1,5 @@
 """Earlier releases, checked out from git and installed as their users do, with their own bin/objstore."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

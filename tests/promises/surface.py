@@ -9,8 +9,6 @@ A line is a name, and behind `=` what it takes: the text of a setting, or how ma
 command ("1", "0-1", "2-" for two or more).
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import dataclasses

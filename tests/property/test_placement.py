@@ -1,8 +1,6 @@
 """Plans under any sequence of drive changes: which replicas move, how they are placed, and that planning changes
 nothing."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from hypothesis import example, given, settings

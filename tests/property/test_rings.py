@@ -1,7 +1,5 @@
 """Rings under any sequence of changes: the guarantees of one rebalance, and the state that several converge to."""
 
-from __future__ import annotations
-
 import io
 from collections import Counter
 

@@ -5,8 +5,6 @@ For S3 cases: python -m tests.replay tests/vectors/s3 http://127.0.0.1:8080 --on
 Exit codes: 0 every case passed or was skipped; 1 some failed; 2 the arguments or the endpoint are unusable.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tomllib

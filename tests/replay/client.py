@@ -4,8 +4,6 @@ It uses one connection per request and is deliberately independent of objstore.h
 malformed, a body may wait for 100 Continue or be sent as one chunk, and the response's framing is itself under test.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ JSON and XML bodies are compared after parsing, so their spacing and Content-Len
 compared byte by byte.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -3,8 +3,6 @@
 Text may contain raw bytes (`{byte:ff}`), which are represented in str as surrogate escapes; see to_bytes.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

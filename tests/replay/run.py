@@ -1,7 +1,5 @@
 """Runs a case against a target: sends its steps in order and collects the differences."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace

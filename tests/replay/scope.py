@@ -1,7 +1,5 @@
 """Exclusions with their reasons: quirks.toml (deliberately different responses) and scope.toml (missing features)."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Mapping, Sequence

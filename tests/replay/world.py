@@ -1,7 +1,5 @@
 """The endpoint under test and its users, with their tokens and accounts. Accounts are emptied before each case."""
 
-from __future__ import annotations
-
 import json
 import time
 import tomllib

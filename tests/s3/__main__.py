@@ -6,8 +6,6 @@ Example: python -m tests.s3 http://127.0.0.1:8080 --access admin:admin --secret 
 Unknown options are passed to pytest, and the exit code is pytest's.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

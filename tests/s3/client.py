@@ -5,8 +5,6 @@ main.get("/photos", list_type=2, prefix="a/b")            parameters are text an
 main.ask("GET", "/photos/a%2Fb?versionId=x")              the target is sent as it is
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

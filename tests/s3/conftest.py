@@ -8,8 +8,6 @@
 The client `main` may create buckets, `alt` is a user of another account, and `nobody` is anonymous.
 """
 
-from __future__ import annotations
-
 import itertools
 import time
 import uuid

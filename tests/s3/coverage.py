@@ -3,8 +3,6 @@
 test_coverage.py generates doc/s3-coverage.md from the results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from textwrap import fill

@@ -6,8 +6,6 @@ A record changes nothing unless the suite runs against MinIO. There the test has
 then reported as xfailed. It fails if it passes, or if it fails in another way, so that no record outlives its cause.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Runs a MinIO server on loopback, so that the suite can be compared with a store that we did not write."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

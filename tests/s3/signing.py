@@ -7,8 +7,6 @@ Source: docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-authenticating-requests.h
 docs.aws.amazon.com/AmazonS3/latest/userguide/RESTAuthentication.html.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import time

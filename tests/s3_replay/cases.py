@@ -1,7 +1,5 @@
 """Recorded conversations read from JSON Lines files into values; nothing is expanded or sent here."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ A response may have additional headers and additional plain XML elements. Repeat
 ones, in order. The results of a multi-object delete may be in any order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 from urllib.parse import unquote_plus

@@ -1,7 +1,5 @@
 """Replays a recorded conversation against an endpoint: sends its steps in order and collects the differences."""
 
-from __future__ import annotations
-
 import json
 import time
 import tomllib

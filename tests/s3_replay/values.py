@@ -4,8 +4,6 @@ Most values, such as bucket names and digests, are known before a request is sen
 (`{version1}`, `{upload1}`, `{token1}`, `{etag1}`) are bound by the first response that contains them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import time

@@ -4,8 +4,6 @@ tests/sim/__init__.py describes it. The exit code is 0 if every seed passed, and
 reported with its seed and the end of its trace.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import json

@@ -3,8 +3,6 @@
 No daemon runs before the listing is read. With random faults, a later write or a repair nearly always restores the row.
 """
 
-from __future__ import annotations
-
 import eventlet
 
 from tests.sim.clients import ACCOUNT, CONTAINERS, OBJECTS, Clients

@@ -4,8 +4,6 @@ A round of the clients is much shorter than a move or a split. Most rounds there
 mover begins to scan their bucket, or the sharder has copied its rows. The others race with the start of a move.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections import Counter, defaultdict

@@ -10,8 +10,6 @@ properties are checked:
     cleanliness    the other policy then has no object, and the account books everything under the right policy
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable, Iterator, Sequence

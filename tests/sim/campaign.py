@@ -6,8 +6,6 @@ The seeds run in batches that take turns, so an interrupted campaign has covered
 is printed with the command that repeats it. The exit code is 1 if any seed has failed.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The invariants that must hold after the faults have ended and the daemons have run. Each check returns problems."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ then. With even seeds, the containers also move between policies. In addition to
 the bodies of the remaining stubs must be left after a sweep.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any

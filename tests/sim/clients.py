@@ -1,7 +1,5 @@
 """Clients that read, write and delete a few names through the proxies, and check every response immediately."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ The same clients run against a simulated cluster (reads.py) and a real one (test
 finds the impossible responses. Each client's requests depend only on the seed, not on other events.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

@@ -3,8 +3,6 @@
 Random schedules rarely meet these windows. The seed chooses the ring and the delays of the network.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import count

@@ -1,7 +1,5 @@
 """The file system of simulated processes, on drives that lose unsynced data (tests/support/durability.py)."""
 
-from __future__ import annotations
-
 import errno
 import os
 import time

@@ -9,8 +9,6 @@ healed,
 - the queue is empty.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterator, Sequence

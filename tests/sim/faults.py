@@ -5,8 +5,6 @@ victim, because an acknowledged write is on at least two drives. All other fault
 can overlap.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import eventlet

@@ -1,7 +1,5 @@
 """Deliberate bugs in erasure coding, which the checks must detect in a run with --scheme (mutations.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ Random faults rarely reach these states, because the next write or a reconstruct
 runs unless the scenario starts it. The seed chooses the ring, the roles of the primaries and the sizes of the bodies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 from unittest.mock import patch

@@ -4,8 +4,6 @@ Each primary has exactly its own fragment of each object, committed and with the
 have the same POST. Nothing is prepared, nothing is left on another drive, and every drive is in sync.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

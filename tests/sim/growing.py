@@ -6,8 +6,6 @@ replicas tolerate no failure. They begin at a time that the seed chooses. The fa
 in one proxy, whose quorums would miss those of the last rings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import eventlet

@@ -9,8 +9,6 @@ Every write has a unique timestamp, which the client supplies. Its outcome is on
 The final state must be that of the newest acknowledged write, or of a newer write whose outcome is unknown.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum
 

@@ -10,8 +10,6 @@ unmodified.
     processes   each green thread belongs to the Process that spawned it, and ends with that process
 """
 
-from __future__ import annotations
-
 import gc
 import hashlib
 import io

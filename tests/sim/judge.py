@@ -7,8 +7,6 @@ Listings and container deletions are checked with one rule per entry: the entry 
 certainly superseded before the request was sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum

@@ -9,8 +9,6 @@ bucket, clients overwrite most of its objects. After the cluster has healed:
 - the bucket with versioning still has every acknowledged body as a version.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ The clocks of one node and one proxy are a day ahead, and every retention ends i
 ended and the daemons have run, each version whose lock was acknowledged must have its content and at least that lock.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ produce. tests/sim/mutations.py lists those bugs.
 They are separate from faults.py so that the seeds of the mix `plain` keep producing the same runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

@@ -4,8 +4,6 @@ A read can then reach only the primary that missed the write and the one that lo
 the earlier version, so the drive must notice its loss. Random faults rarely meet before a client writes the name again.
 """
 
-from __future__ import annotations
-
 import eventlet
 
 from tests.sim.clients import ACCOUNT, CONTAINERS, OBJECTS, Clients

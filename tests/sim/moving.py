@@ -12,8 +12,6 @@ Each client has its own names, because clients that compete for a name may get a
 --faults, those faults replace the loss. They may affect more than one replica, so only consistency is checked then.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 

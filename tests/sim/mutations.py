@@ -3,8 +3,6 @@
 python -m tests.sim --mutation "no fsync" --seeds 1..20
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Callable

@@ -12,8 +12,6 @@ and the wire delivers the bytes at their simulated arrival time. These faults ca
     duplicate      a request is delivered again a little later, and its response is discarded
 """
 
-from __future__ import annotations
-
 import _socket
 import logging
 import random

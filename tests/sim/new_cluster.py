@@ -3,8 +3,6 @@
 They are read from the swift.conf that objstore itself writes, so they follow when a release changes them.
 """
 
-from __future__ import annotations
-
 from configparser import ConfigParser, SectionProxy
 
 from objstore.cluster.setup.ini_templates import swift_conf

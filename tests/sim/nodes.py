@@ -1,7 +1,5 @@
 """A simulated storage node: its drives, its servers and daemons, and the ways in which it can fail."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

@@ -13,8 +13,6 @@ Every write of an object or of metadata stores a unique tag in the metadata, so 
 sees. A container is modelled as a name without content.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -7,8 +7,6 @@ tombstone at its expiry time. That tombstone also hides what was written to its 
 the expiry time (doc/known-limits.md).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

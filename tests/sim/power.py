@@ -6,8 +6,6 @@ drive or node is lost before the first step and returns after the last one, a no
 end, all data must be in the partitions of the new power.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import eventlet

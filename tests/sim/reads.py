@@ -7,8 +7,6 @@ node faults affect the same node, so two of each partition's three primaries sta
 `left-behind` also affect other nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import eventlet

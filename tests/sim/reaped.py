@@ -4,8 +4,6 @@ Only acknowledged deletions are checked. The objects of such an account must be 
 drive, and so must its containers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.storage.resolve import resolve

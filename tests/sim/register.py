@@ -24,8 +24,6 @@ flight. It is therefore decided in polynomial time, as is known to be possible (
 memories, 1997). Deletions, tag updates and conditions can cost more when many are in flight at once.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Sequence

@@ -7,8 +7,6 @@ the hidden file behind, whereas one that loses the connection removes it. Existi
 (--ignore-existing), and hidden files of that form are not sent.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import os
 import re

@@ -2,8 +2,6 @@
 are checked.
 """
 
-from __future__ import annotations
-
 import logging
 import shutil
 import tempfile

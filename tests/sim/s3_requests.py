@@ -1,7 +1,5 @@
 """Sends signed S3 requests to the simulated proxies, through the S3 filter and the filters below it."""
 
-from __future__ import annotations
-
 import io
 import time
 from collections.abc import Callable, Mapping

@@ -10,8 +10,6 @@ change. Four properties are checked:
     cleanliness    listings and counts then match the objects, and only listed databases have rows or are in use
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """One of the two clusters of the mix `sites`: its S3 endpoint, its bucket's rule, and its container-copiers."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Deliberate bugs in the replication between two clusters, which the mix `sites` must detect."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

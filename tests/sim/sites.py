@@ -11,8 +11,6 @@ whether its rule is that of a pair of sites. The checks are:
     silence           After that, no replica is sent and nothing is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial

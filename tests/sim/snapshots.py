@@ -8,8 +8,6 @@ Three properties are checked:
     one cut     The same holds for the writes that were acknowledged before any write in the snapshot began.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field

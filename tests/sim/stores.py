@@ -3,8 +3,6 @@
 Everything else in the simulator is the same for all engines. `drive` is the directory of a drive.
 """
 
-from __future__ import annotations
-
 import copy
 import os
 import random

@@ -1,7 +1,5 @@
 """A summary of runs of the mix `reads`: passing runs and violations by kind, with one column per fault set. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 

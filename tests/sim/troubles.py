@@ -4,8 +4,6 @@ Despite these faults, every read must see every acknowledged write. Each fault h
 some faults does not change the others.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence

@@ -12,8 +12,6 @@ Any step may be refused. But an acknowledged object must stay readable with the 
 must any other object that a client can find. Only one completion of a native upload stores an object.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -10,8 +10,6 @@ Every body is written once, so its ETag identifies the write. Three groups of ru
                          count as done when the last has ended (doc/operations/consistency.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import combinations

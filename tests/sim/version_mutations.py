@@ -1,7 +1,5 @@
 """Deliberate bugs in versioning, which the mix `versions` must detect."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.http.wsgi.environ import CONDITION

@@ -10,8 +10,6 @@ A run can have these FEATURES too:
     races           Completions, replacements of a part and aborts of one multipart upload race (upload_races.py).
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """The simulated cluster: nodes and their drives, rings, proxies, and the network between them."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Sequence
 from pathlib import Path

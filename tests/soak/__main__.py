@@ -1,8 +1,6 @@
 """python -m tests.soak [--mix MIX] [--engine ENGINE] [--seconds N] [--seed S] [--[no-]namespaces]: exits with 0 if no
 problem is found."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

@@ -5,8 +5,6 @@ need a name's history run at the end (history.py). The segments of large objects
 object with an acknowledged manifest must be readable for as long as it exists.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

@@ -4,8 +4,6 @@ A drive, a database or a byte is destroyed only if enough intact replicas exist 
 replicas guarantees no more than that. Every fault is logged with its time.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import threading

@@ -9,8 +9,6 @@ return a body that was written to this name before the read ended. The final sta
 acknowledged write certainly superseded.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

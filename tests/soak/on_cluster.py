@@ -1,7 +1,5 @@
 """Runs the soak test on a new cluster of four nodes on loopback, with every daemon at short intervals."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable, Mapping

@@ -4,8 +4,6 @@ It requires network namespaces (tests/support/namespaces.py). Each request is se
 proxy, so its client sees what a client on that side of a network partition would see.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from pathlib import Path

@@ -4,8 +4,6 @@ Processes, Links and Clocks each offer several kinds of fault, which occur one a
 with a fault of another group.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -11,8 +11,6 @@ response, but a wrong 200 is still a violation.
 The seed determines the requests and the faults, but their interleaving depends on the machine.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 import time

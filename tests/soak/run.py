@@ -1,7 +1,5 @@
 """The phases of a soak test: clients with faults, then convergence without faults, then a check against the history."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence

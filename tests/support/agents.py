@@ -8,8 +8,6 @@
 Blocking calls run in native threads, as in the real process, while the test's hub serves requests.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from functools import partial

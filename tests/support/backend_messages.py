@@ -8,8 +8,6 @@ Two kinds of request are left out, because they depend on time and not on the cl
 connection, and the reports of container servers to their accounts.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from unittest.mock import patch
 from urllib.parse import unquote

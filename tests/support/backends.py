@@ -1,7 +1,5 @@
 """Account and container servers in this process, on temporary drives."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

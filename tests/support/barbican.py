@@ -3,8 +3,6 @@
 Source: docs.openstack.org/api-ref/identity/v3; docs.openstack.org/barbican/latest/api/reference/secrets.html.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A complete in-process pipeline with both APIs, users, ACLs and policies, over real storage servers on loopback."""
 
-from __future__ import annotations
-
 import io
 import itertools
 import time

@@ -3,8 +3,6 @@
 The bounds use the thread's CPU time instead of elapsed time, so that a busy machine does not fail a test.
 """
 
-from __future__ import annotations
-
 import functools
 import gc
 import resource

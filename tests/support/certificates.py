@@ -1,7 +1,5 @@
 """A private certificate authority for tests, and server certificates that it issues."""
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 from dataclasses import dataclass

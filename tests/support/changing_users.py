@@ -1,7 +1,5 @@
 """An in-process Site whose users are those of a real directory, which commands and edits change."""
 
-from __future__ import annotations
-
 from objstore.admin.users.operations import LocalUsers
 from objstore.admin.users.removals import retire_removed
 from objstore.admin.users.user_file import NewUser, UserFile

@@ -1,7 +1,5 @@
 """A clock that advances only when a test moves it."""
 
-from __future__ import annotations
-
 from objstore.core.timestamp import Timestamp
 
 

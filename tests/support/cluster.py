@@ -10,8 +10,6 @@ Users and settings that are configured before start() apply from the first reque
 process, however that process ends.
 """
 
-from __future__ import annotations
-
 import functools
 import io
 import os

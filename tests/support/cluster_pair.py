@@ -1,7 +1,5 @@
 """Two clusters of real processes, of which the first replicates buckets to the second."""
 
-from __future__ import annotations
-
 import json
 from contextlib import ExitStack
 from typing import Any

@@ -1,7 +1,5 @@
 """The container-copier over in-process storage servers, one step at a time, with a destination in memory."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Targeted corruption of SQLite files, in the pages of one table or index (sqlite.org/fileformat2.html)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

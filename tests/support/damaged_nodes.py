@@ -1,7 +1,5 @@
 """Damages the drives of in-process storage nodes. Paths are account/container, or account/container/object."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from objstore.config.cluster import load_cluster

@@ -5,8 +5,6 @@ home = replicas.make(0, "c")                 creates the database of AUTH_v/c on
 replicas.replicate(0)                        runs one replicator pass on that primary's node
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Builders for account and container databases on a temporary drive."""
 
-from __future__ import annotations
-
 import logging
 import shutil
 import time

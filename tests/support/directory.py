@@ -4,8 +4,6 @@ Entries have the form {dn: {attribute: [values]}}. Searches support `(a=b)`, `(&
 directories do. That covers the queries of the ldapauth filter. test_slapd.py uses a real directory.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

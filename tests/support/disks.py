@@ -1,7 +1,5 @@
 """Drives that count as separate disks, although the tests have only one."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The objects on one drive of a running cluster, whether they are files or packed records. Nothing is changed."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterator

@@ -17,8 +17,6 @@ Shadow records data as durable only when the code requests it with sync, sync_da
 A Choices object selects the outcome, either at random (ByChance) or by enumerating all outcomes (tests/crash).
 """
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

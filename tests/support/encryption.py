@@ -1,7 +1,5 @@
 """The encrypted objects of the recorded conversations, and an encrypting pipeline around any application."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

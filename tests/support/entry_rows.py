@@ -1,7 +1,5 @@
 """Builders for the rows of entries, and a naive model of the listings that they give."""
 
-from __future__ import annotations
-
 import json
 
 from objstore.core.entries import HIDDEN_PARAMETER, entry_id, entry_name, is_shown, key_of, null_position

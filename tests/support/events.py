@@ -6,8 +6,6 @@ world.s3("PUT", bucket, "k")
 world.deliver()                   the records that the target receives
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import threading

@@ -13,8 +13,6 @@ A hang spares the calls that SQLite may be making under its process-wide mutex w
 process's databases on all drives, which is a documented limit with a test of its own (doc/operations/bad-drives.md).
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -9,8 +9,6 @@ state must agree with the responses that clients received, and it must read corr
 the sizes and ETags of their objects, and counts must equal the sums. No container update may be pending.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import Counter, defaultdict

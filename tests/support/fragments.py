@@ -1,7 +1,5 @@
 """Fragments for the tests of engines and of the object server."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from pathlib import Path

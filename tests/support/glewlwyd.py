@@ -4,8 +4,6 @@ It has the user `admin` with the password `password`, as its schema creates them
 package is unpacked instead of installed, because its installation sets up a database and starts a service.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket

@@ -1,7 +1,5 @@
 """Engines and rings whose partition power rises."""
 
-from __future__ import annotations
-
 from array import array
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Simulated hard disks with real file systems. hard_disk.c has the model. They need root, FUSE and loop devices."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -6,8 +6,6 @@ with started(directory) as scene:                   a new cluster without daemon
     scene.heal()                                    run passes until the final check finds no problem
 """
 
-from __future__ import annotations
-
 import http.client
 import time
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """The state for which a test waits before it stops a node."""
 
-from __future__ import annotations
-
 import json
 
 from tests.support.cluster import Cluster

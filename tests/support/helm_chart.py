@@ -1,7 +1,5 @@
 """Renders deploy/helm/objstore with helm, and extracts what Kubernetes would give to a pod."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """The horizon trackers of all servers of a ring, which read each other's real recon reports without a network."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from random import Random

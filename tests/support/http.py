@@ -1,7 +1,5 @@
 """A real HTTP server on loopback in this process's hub, and a raw socket client with byte-level control."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import socket

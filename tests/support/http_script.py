@@ -1,7 +1,5 @@
 """A scripted HTTP peer: a listening socket whose connections are each handled by a function that drives a RawPeer."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Clients of the IAM API and of STS for an in-process Site, and an OpenID Connect provider on loopback."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import itertools

@@ -10,8 +10,6 @@ The wall clock is not affected. After the block, the clock jumps forward to the 
 install() must run before objstore and eventlet are imported, because their modules bind time.monotonic.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

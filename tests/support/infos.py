@@ -1,7 +1,5 @@
 """An InfoService with fixed results, for filters that look up account or container info."""
 
-from __future__ import annotations
-
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.quota import HeldClaim, QuotaUsage, SeenClaims
 from objstore.wire.quota_claim import RECENT_S

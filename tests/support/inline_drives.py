@@ -8,8 +8,6 @@ Only the default tier does this. A module whose tests make a drive hang is marke
 threads.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import contextmanager
 from types import SimpleNamespace

@@ -3,8 +3,6 @@
 Source: docs.openstack.org/api-ref/identity/v3 "Authentication and token management".
 """
 
-from __future__ import annotations
-
 import datetime
 import json
 import secrets

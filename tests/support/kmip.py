@@ -4,8 +4,6 @@ Source: OASIS KMIP 1.4. It serves one connection at a time in a native thread. I
 earlier test may have made the standard library's class green, and green sockets do not work in native threads.
 """
 
-from __future__ import annotations
-
 import _socket
 import ssl
 import struct

@@ -8,8 +8,6 @@ The two have directories, drives and agents. All other agents, the storage serve
 memory, and respond like the real node's. The last member has no drives in the rings until add_node().
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections import Counter

@@ -9,8 +9,6 @@ These methods require success. may_put() and similar methods accept any response
 state as possible.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Mapping, Sequence

@@ -6,8 +6,6 @@ It runs in native threads and uses the C socket class. An earlier test in the sa
 library's class green, and a green socket hangs or fails in a native thread.
 """
 
-from __future__ import annotations
-
 import _socket
 import threading
 from collections.abc import Callable, Sequence

@@ -5,8 +5,6 @@ bucket = world.bucket(rule(expire(30)))
 world.run(bucket, days=32)        one pass on every node, as if 32 days had passed
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from objstore.container.passes.lifecycle.bucket import BucketReader

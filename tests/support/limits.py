@@ -1,7 +1,5 @@
 """Error limiters without servers. The test controls when an unresponsive node responds again."""
 
-from __future__ import annotations
-
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.runtime import green

@@ -1,7 +1,5 @@
 """Direct access to an SQLite file that servers in the process of pytest are using."""
 
-from __future__ import annotations
-
 from objstore.db.connection import retry_while_busy
 from objstore.runtime import green
 

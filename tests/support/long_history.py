@@ -3,8 +3,6 @@
 The rows are those of Swift's format, so the nodes need stored_format=4.
 """
 
-from __future__ import annotations
-
 import itertools
 from contextlib import closing
 from urllib.parse import urlencode

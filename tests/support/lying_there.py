@@ -3,8 +3,6 @@
 The module only reads the drives and sends no requests. A Place is one drive of one server, as the rings name it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

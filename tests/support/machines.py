@@ -9,8 +9,6 @@ A Machine is a Cluster (tests/support/cluster.py) of one node, with its own stat
 configuration.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Cluster members with default values."""
 
-from __future__ import annotations
-
 from objstore.cluster.state.members import ClusterMember, Members
 
 PORTS = {"object": 6200, "container": 6201, "account": 6202}

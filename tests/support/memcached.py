@@ -1,7 +1,5 @@
 """A minimal memcached server, with enough of the text protocol to test a client, and with fault modes."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ Only an object server's own process can see its objects. A filter in that server
 object replicator and auditor there. The copies in the node's daemon process find nothing, and run only once.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -4,8 +4,6 @@ It is for tests that do not depend on a real drive. They compute the effects of 
 not used if it lacks extended attributes (Linux before 6.6) or free space (many containers have only 64 MiB).
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """A client of MinIO's admin API for an in-process Site."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from urllib.parse import quote, urlencode

@@ -1,7 +1,5 @@
 """Runs MinIO's command line on loopback, with the entry point of our image or with MinIO itself."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

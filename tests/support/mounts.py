@@ -5,8 +5,6 @@ with Mount(image_directory, point, "ext4", size_bytes) as disk:
     disk.lose_the_blocks_of(file)    reading the file returns EIO, as on a drive with bad blocks
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import shutil

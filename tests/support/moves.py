@@ -6,8 +6,6 @@ world.advance(bucket)               one phase further, without converting anythi
 world.finish(bucket)                the container-movers of all nodes run until the move has ended
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections import Counter

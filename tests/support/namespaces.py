@@ -10,8 +10,6 @@ not touched. A link is cut by giving the sender a wrong hardware address for the
 silently, as by a broken switch, and no firewall is needed. This requires root; see why_not().
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import random

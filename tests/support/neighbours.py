@@ -1,7 +1,5 @@
 """A second cluster that takes over the ports of a stopped node, and helpers for tests of cluster identity."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

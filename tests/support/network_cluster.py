@@ -9,8 +9,6 @@ The nodes have the files of `objstore init`, with the network's addresses. Objec
 databases over HTTP, because `objstore up` serves rsync only on loopback.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import shutil

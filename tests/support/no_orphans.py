@@ -9,8 +9,6 @@ that pytest tears down its fixtures. The command is killed if that takes longer 
 SIGINT. The exit code is the command's.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

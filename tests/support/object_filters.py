@@ -9,8 +9,6 @@ A fault sits between the filters and the proxy. It sees every request that gets 
 status or a Response. `seen` records these requests as (method, path, query).
 """
 
-from __future__ import annotations
-
 from objstore.core.limits import Limits
 from objstore.http.wsgi.response import page
 from objstore.middleware.objects.copy import CopyFilter

@@ -1,7 +1,5 @@
 """An in-process object server on a temporary directory, called without sockets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field

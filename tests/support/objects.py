@@ -1,7 +1,5 @@
 """Builders for tests of the storage engines: addresses, engines and uploads."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

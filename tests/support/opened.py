@@ -7,8 +7,6 @@
 All commands and requests of a machine run in its namespace, so the servers use their default ports.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

@@ -1,8 +1,6 @@
 """Programs that tests need but the machine may lack. They are installed with apt if possible, or reported as
 missing."""
 
-from __future__ import annotations
-
 import fcntl
 import functools
 import os

@@ -1,7 +1,5 @@
 """Builders and probes for tests of the packed engine. Every object is in partition "0"."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from hashlib import md5
 from pathlib import Path

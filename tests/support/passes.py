@@ -1,7 +1,5 @@
 """Fake passes for tests of the runner, and a runner without jitter that has its own recon directory."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path

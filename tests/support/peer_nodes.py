@@ -1,7 +1,5 @@
 """Nodes that form a cluster with --peers, on loopback addresses or in the namespaces of a Network."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager

@@ -12,8 +12,6 @@ A node with several entries uses one per request and repeats the last. `requests
 descriptors are real socket pairs, so that waiting works. Delays are real too, in hundredths of a second.
 """
 
-from __future__ import annotations
-
 import socket
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """A WSGI app that records its requests, and a client that calls any app without a server."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

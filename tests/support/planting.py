@@ -3,8 +3,6 @@
 Paths are container/object in the administrator's account, unless they begin with a slash and the account.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from contextlib import closing

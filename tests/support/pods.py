@@ -8,8 +8,6 @@
 This requires root (see why_not() in namespaces.py). The mounts exist only in each pod's own mount namespace.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import shutil

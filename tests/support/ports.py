@@ -5,8 +5,6 @@ ephemeral range, in blocks that the tests on this machine reserve with file lock
 ends, however that happens.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import random

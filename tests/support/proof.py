@@ -1,7 +1,5 @@
 """Proves the cluster key on a blocking socket, for tests that send requests directly to storage servers."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

@@ -4,8 +4,6 @@ Only lines that are too long are changed. The excess moves to the next line of t
 blocks are left alone, and no line is broken within `code` or a [link](…).
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

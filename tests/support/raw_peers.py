@@ -1,7 +1,5 @@
 """Peers on loopback that send scripted raw bytes, for responses that no real HTTP server would send."""
 
-from __future__ import annotations
-
 import re
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Real reconstructors for StorageNodes with an erasure-coded default policy, and direct access to their fragments."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 from collections import Counter

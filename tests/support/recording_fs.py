@@ -1,7 +1,5 @@
 """A file system that records its operations and can stop between any two of them, as in a power cut."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 

@@ -1,7 +1,5 @@
 """A database server on loopback that gives scripted responses and records its requests."""
 
-from __future__ import annotations
-
 import json
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Buckets that exchange versions through the real source, client, route and merge, in one process."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack, contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """Real object replicators for StorageNodes, one per node, which communicate over real sockets."""
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import random

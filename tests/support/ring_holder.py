@@ -1,8 +1,6 @@
 """A small directory of a ring coordinator, as `objstore init` creates it, with nodes n1, n2 … at 10.0.0.1, 10.0.0.2
 …"""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from objstore.cluster.rebalance.changes import NodeAddress

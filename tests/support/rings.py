@@ -1,7 +1,5 @@
 """Deterministic rings for tests, created without a builder."""
 
-from __future__ import annotations
-
 from array import array
 
 from objstore.core.part_power import HASH_BITS

@@ -8,8 +8,6 @@ daemon starts only when the previous one has finished on all nodes, so the resul
 machine's speed. The cluster must have been started with --no-daemons, or passes would overlap.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

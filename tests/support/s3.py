@@ -1,7 +1,5 @@
 """Signs S3 requests as clients do by default, for tests and benchmarks that need no SDK."""
 
-from __future__ import annotations
-
 import base64
 import time
 import zlib

@@ -3,8 +3,6 @@
 call = make_call("GET", bucket="photos", query={"tagging": ""}, app=RecordingApp())
 """
 
-from __future__ import annotations
-
 from objstore.authz.access_keys import AccessKey
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo

@@ -7,8 +7,6 @@ with StorageNodes(tmp_path) as nodes:
     s3.swift.get("/v1/AUTH_a/photos")
 """
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 from base64 import b64encode

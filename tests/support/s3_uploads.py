@@ -1,7 +1,5 @@
 """Multipart uploads to an S3Site, and access to the hidden container that stores a bucket's parts."""
 
-from __future__ import annotations
-
 import json
 
 from objstore.core.names import text_of

@@ -1,7 +1,5 @@
 """A fake proxy with scripted responses that runs in native threads, for tests of objstore/client."""
 
-from __future__ import annotations
-
 import ssl
 import threading
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@ Every loaded filter is evaluated, and any of them can deny a call. A filter cann
 Source: seccomp_rule_add(3), seccomp_load(3).
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 from dataclasses import dataclass

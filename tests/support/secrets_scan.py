@@ -1,7 +1,5 @@
 """Searches for a cluster's secrets in places where other users could read them, and in a file that is published."""
 
-from __future__ import annotations
-
 import json
 import stat
 from collections.abc import Iterator

@@ -7,8 +7,6 @@ world.finish("AUTH_a/c")                all remaining steps
 world.settle()                          the container-sharders of all nodes run until they find nothing to do
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from objstore.container.passes.shard.daemon import ContainerSharder

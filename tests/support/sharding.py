@@ -3,8 +3,6 @@
 tests/clients/test_swift_sharder.py goes through the same states with the real sharder.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 from contextlib import closing

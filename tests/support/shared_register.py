@@ -1,7 +1,5 @@
 """An in-memory register for the cluster's configuration, for nodes that have agents but no storage servers."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 

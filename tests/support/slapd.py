@@ -1,7 +1,5 @@
 """OpenLDAP's slapd from the Debian package, with TLS and a private database for one test."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import time

@@ -3,8 +3,6 @@
 The run fails unless a bucket was really split, and states how many were.
 """
 
-from __future__ import annotations
-
 import pytest
 
 INTERVAL_S = 1

@@ -1,7 +1,5 @@
 """A StatsD server for tests: a UDP socket from which a test reads the metrics."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Storage classes on in-process storage nodes: COLD and GLACIER are in the policy silver, and WARM is in gold."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from objstore.container.passes.lifecycle.sweep import SWEEP_DAYS, BodySweep

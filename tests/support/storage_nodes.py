@@ -9,8 +9,6 @@ Every node has its own drive and three servers. Everything runs in one hub, so n
 proxy is called in process without filters, so responses include the headers that the gatekeeper would remove.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 import shutil

@@ -9,8 +9,6 @@ The report is that of `objstore check --json`. Nothing is given time to settle, 
 daemons must have delivered them.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -5,8 +5,6 @@ It has two web workers on one socket, and a node n1 with one process. Each proce
 start. While DIR/sealed exists, the web workers wait for it to go, and count their attempts in it.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import suppress

@@ -11,8 +11,6 @@ Both containers are on the same servers. The remote side has its own proxy and f
 denies everything. Call write_realms() before the servers start. Several worlds may be used in sequence.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 from collections import Counter

@@ -11,8 +11,6 @@ The user is not changed, because root without capabilities is an ordinary user. 
 that no unit gains a directive that was never tested.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -8,8 +8,6 @@ interface resembles subprocess.Popen. Tests of a command line itself start a rea
 Each process dies with its parent, however the parent ends.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import importlib

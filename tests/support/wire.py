@@ -1,7 +1,5 @@
 """Replays recorded conversations with account and container servers against a server in this process."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """An in-process WSGI client that sends one request and returns the status, headers and body."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 objstore's own request path uses neither (doc/decisions/0009).
 """
 
-from __future__ import annotations
-
 import pickle
 
 import webob

@@ -1,7 +1,5 @@
 """POST and DELETE of an account. See doc/formats/servers.md."""
 
-from __future__ import annotations
-
 from objstore.account.handlers.read import missing
 from objstore.account.service import AccountService, metadata_of
 from objstore.core.errors import NotFound

@@ -1,7 +1,5 @@
 """PUT of an account, and PUT and ROWS of containers' rows, by which container servers report to the account."""
 
-from __future__ import annotations
-
 from objstore.account.service import AccountService, metadata_of
 from objstore.core.errors import NotFound
 from objstore.core.names import BackendPath

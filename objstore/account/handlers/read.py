@@ -1,7 +1,5 @@
 """HEAD and GET of an account: the headers of wire/account_info.py, and the listing."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any

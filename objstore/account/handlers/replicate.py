@@ -1,7 +1,5 @@
 """REPLICATE: the requests of other nodes' replicators to account databases. See doc/formats/databases.md."""
 
-from __future__ import annotations
-
 from objstore.account.service import AccountService
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response

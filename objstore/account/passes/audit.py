@@ -1,7 +1,5 @@
 """The account-auditor, which runs the shared audit pass (daemon/database_auditor.py) over account databases."""
 
-from __future__ import annotations
-
 from objstore.config.settings import reads
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.database_auditor import AccountAuditorSettings, DatabaseAuditor

@@ -1,7 +1,5 @@
 """Finds the accounts for which this node's drives are primaries. Both reapers derive their jobs from them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 

@@ -13,8 +13,6 @@ write, because clients cannot change the objects of a deleted account. A protect
 parts of multipart uploads stay until their guarded bucket is gone.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ The account's primaries divide its containers by a hash of the name, so that the
 node would leave its share undone, so every node reaps all containers once the account has been due for a while.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The settings of [account-reaper]. Names are Swift's, and so are the defaults unless a description differs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, setting

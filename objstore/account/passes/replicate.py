@@ -1,8 +1,6 @@
 """The account-replicator. Accounts add almost nothing to the shared replicator
 (replication/databases/replicator.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.config.settings import reads

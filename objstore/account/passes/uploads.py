@@ -14,8 +14,6 @@ as any object or version needs them, or may need them (object_layer/unused_parts
 without a record wait for a week (daemon/orphans.py). See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 from collections import Counter

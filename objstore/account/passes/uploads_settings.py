@@ -1,7 +1,5 @@
 """The settings of [account-upload-reaper], which removes the leftovers of S3 multipart uploads."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, setting, text

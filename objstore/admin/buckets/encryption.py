@@ -1,7 +1,5 @@
 """A bucket's default encryption through the S3 API, as one word: on, off or kms:KEY."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from objstore.client.s3 import S3Client

@@ -1,7 +1,5 @@
 """A bucket's lifecycle rules through the S3 API, and a preview of what they remove or move."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from itertools import groupby

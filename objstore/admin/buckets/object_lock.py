@@ -1,7 +1,5 @@
 """Object lock through the S3 API: a bucket's configuration as one word, and the locks of versions."""
 
-from __future__ import annotations
-
 import re
 
 from objstore.client.errors import ClientError

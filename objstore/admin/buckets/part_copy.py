@@ -3,8 +3,6 @@
 It keeps the parts and the checksum algorithm, and therefore the ETag and the checksum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from urllib.parse import quote, urlencode

@@ -4,8 +4,6 @@ A bucket can be public through its policy or its ACLs, so the level is read from
 s3/access/public_level.py changes it.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Deletion of the objects, versions and delete markers of a bucket. Unfinished uploads end with the bucket itself."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from urllib.parse import unquote_plus
 

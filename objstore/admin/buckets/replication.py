@@ -1,7 +1,5 @@
 """The requests of `objstore replicate`. They carry a token, so an operator can send them for any account."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

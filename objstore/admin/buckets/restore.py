@@ -4,8 +4,6 @@ A plan is the difference between the wanted and the current state, so the plan o
 left of it. Each step names the state that it expects, and is left out if a client has changed the key since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from operator import attrgetter
 from typing import Any, NamedTuple

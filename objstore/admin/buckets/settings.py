@@ -1,8 +1,6 @@
 """The settings of a bucket. Each row of SETTINGS is an option of `objstore bucket create` and `set`, a line of `show`,
 and a key of its JSON output."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The snapshots of a bucket, through the operations of s3/operations/snapshots.py. The functions raise ClientError."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

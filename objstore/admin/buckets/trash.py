@@ -1,7 +1,5 @@
 """The trash of a bucket as a setting, and the permanent deletion of its contents."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

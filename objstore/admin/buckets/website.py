@@ -3,8 +3,6 @@
 A value is None, or has the keys index, error and redirect. A value that was read also has rules and url.
 """
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """Collects the secrets that a node's files and a command's environment hold."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Every rule examines the original text, so that one replacement cannot hide a secret from another rule.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

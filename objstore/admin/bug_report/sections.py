@@ -1,7 +1,5 @@
 """The content of a bug report. A section that cannot be collected states why, and the others are still written."""
 
-from __future__ import annotations
-
 import json
 import os
 import platform

@@ -3,8 +3,6 @@
 The files are read line by line and not with read_ini(), because a report is needed most when they are invalid.
 """
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Each one is examined again first. It is skipped if a copy has appeared, if a cli
 than the plan has shown.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

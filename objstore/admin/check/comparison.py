@@ -1,7 +1,5 @@
 """Compares the references in the spool with the holdings, in both directions, and notes the suspects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.admin.check.context import CheckContext, StepProgress

@@ -1,7 +1,5 @@
 """Says what clients will see after an operator has accepted the loss of a stored object."""
 
-from __future__ import annotations
-
 import time
 from itertools import islice
 

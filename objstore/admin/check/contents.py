@@ -4,8 +4,6 @@ Replicas that have a value with the same timestamp must have the same value. If 
 the size and the ETag of its row, and the majority of the replicas about everything else.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial

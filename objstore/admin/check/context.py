@@ -1,7 +1,5 @@
 """What the steps of one check share."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from functools import lru_cache

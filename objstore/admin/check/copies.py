@@ -1,7 +1,5 @@
 """The replicas or fragments of objects: which state is the newest, who has it, and what its metadata says."""
 
-from __future__ import annotations
-
 import base64
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence

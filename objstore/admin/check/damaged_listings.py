@@ -4,8 +4,6 @@ The scan does so before it reads the objects, and notes the times of the markers
 earlier loss. It looks again afterwards, when the objects have revealed further names.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Examines suspected databases: their replicas, their rows in their accounts, and their shards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The objects whose deletion waits in the expiry queue. They are unused, but no leak."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.admin.check.context import CheckContext

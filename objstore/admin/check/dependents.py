@@ -1,7 +1,5 @@
 """Names the objects that cannot be read because they need a damaged one, directly or through others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.admin.check.context import CheckContext

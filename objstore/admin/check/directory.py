@@ -6,8 +6,6 @@ DIR/cache/check/report.json     the summary of the last finished check, and its 
 DIR/cache/check/spool.db        the spool of the running or interrupted check, unless it was put elsewhere
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress

@@ -4,8 +4,6 @@ A drive whose server fails to respond is *silent* from then on. It gets no furth
 proves nothing.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Fresh reads of all that the cluster stores about single objects: every copy in every policy, and every row."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property

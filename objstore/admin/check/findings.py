@@ -1,7 +1,5 @@
 """The findings of a check, and its verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum

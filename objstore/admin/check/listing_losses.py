@@ -6,8 +6,6 @@ some       the entries of a queue     Nothing implies these, so an operator must
 too few    settings and rows          An operator confirms the settings, and a repair then restores the rows.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ No container records whether it has claimed its name, so every one with a valid 
 have that name, a container with access settings precedes one without, and then the oldest comes first.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Accepts that snapshots lack the lost versions to which a key's pins refer."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Proposes the settings of a database that no drive has, and creates it again once an operator has confirmed them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compares an object's damage markers with its remaining copies. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

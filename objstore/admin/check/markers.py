@@ -3,8 +3,6 @@
 A marker has only the hash of what was lost. The scan takes the name from the rows, and the verification from any copy.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

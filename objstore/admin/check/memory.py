@@ -6,8 +6,6 @@ Drives remember most losses with their damage markers. These files have the rest
     DIR/cache/check/corrupt.json    {hash: "account/bucket"} for the objects whose copies were all corrupt
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -6,8 +6,6 @@ remains to quarantine, replaces the rows, and only then ends the markers, so tha
 Every step names a timestamp, so a client's later write stays untouched.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

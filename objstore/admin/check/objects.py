@@ -1,7 +1,5 @@
 """Examines suspected objects: their copies, their rows, and the objects that they refer to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

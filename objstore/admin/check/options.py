@@ -1,7 +1,5 @@
 """The options of a check."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.core.account_names import short_account

@@ -4,8 +4,6 @@ Rows merge by their timestamps, so clients may write meanwhile. The scan has fou
 database already had its markers, so every later write has sent its own row.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice

@@ -4,8 +4,6 @@ A copy counts on any drive, so data that a ring change or a handoff has yet to m
 to have its copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import partial
 

@@ -5,8 +5,6 @@ verification know no feature: they follow references, and count whatever none le
 format of versions. Paths have the form account/container/object.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The results are ignored, because the check examines the suspect again afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from objstore.admin.check.context import CheckContext

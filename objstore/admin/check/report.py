@@ -1,7 +1,5 @@
 """The result of a check, as JSON values. See doc/formats/check.md."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterator

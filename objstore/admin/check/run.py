@@ -1,7 +1,5 @@
 """Runs the steps of a check in order. It needs only green threads and the storage servers."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing

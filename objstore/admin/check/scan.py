@@ -4,8 +4,6 @@ The cluster changes meanwhile, so the scan proves nothing: it only has to suspec
 continues at the state's cursor, and yields after each page.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence

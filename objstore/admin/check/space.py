@@ -1,7 +1,5 @@
 """The uses of space on the drives."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from objstore.storage.drive_space import FileUse

@@ -3,8 +3,6 @@
 Each step stores its results and the check's state in one transaction. The file is private to one release.
 """
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence

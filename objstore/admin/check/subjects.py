@@ -1,7 +1,5 @@
 """Translates the name of a stored object or container to the bucket and the key that a user knows. Pure."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from objstore.admin.check import versions

@@ -5,8 +5,6 @@ comparison for every row, creates a marker for each lost write, and then ends th
 has lost rows too, or a drive with listings was replaced, the comparison is incomplete. An operator must accept that.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial

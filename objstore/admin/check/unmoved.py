@@ -3,8 +3,6 @@
 They are found, and can be given up, like lost writes. See doc/formats/takeover.md.
 """
 
-from __future__ import annotations
-
 from objstore.core import row_etag
 from objstore.wire.check import ListedRow, RowContents
 

@@ -10,8 +10,6 @@ These are all that a repair removes, and only with this proof:
 While data of their bucket is lost, or a possible owner has a damage marker, they are not even reported as unused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain

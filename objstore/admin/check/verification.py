@@ -4,8 +4,6 @@ A round reads everything about a suspect afresh, and the next begins `settle_s` 
 finished by then, or has changed the timestamps. A suspect that changes in every round is being written, and is dropped.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Paths have the form account/container/object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 from urllib.parse import unquote

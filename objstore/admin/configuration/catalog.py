@@ -4,8 +4,6 @@ A name is COMPONENT.KEY. The component is a server (proxy-server), a filter (rat
 section of swift.conf. A key that several components must agree on, such as reclaim_age, has no component.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 import re

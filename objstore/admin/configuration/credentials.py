@@ -4,8 +4,6 @@ Unlike a setting, a credential is never specific to one node. A node therefore p
 its files, whether by a command, by hand, or on request of a node of an earlier release.
 """
 
-from __future__ import annotations
-
 import enum
 import hashlib
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ stored_format may rise only if every server can read the new format. Neither it 
 a bucket is native. The functions raise DomainError, ConfigError or OSError.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import closing, suppress

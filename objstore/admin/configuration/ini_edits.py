@@ -1,7 +1,5 @@
 """Edits of single keys in ini files, which are collected and checked in memory before any file is written."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

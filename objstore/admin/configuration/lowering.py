@@ -3,8 +3,6 @@
 The functions raise DomainError, ConfigError or OSError. The auditors do the same work in the background.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterable

@@ -3,8 +3,6 @@
 They are refused when someone sets them. A file that already has one is not, because its node must still start.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@ An entry is written once, when it has changed. A later edit of a setting's line 
 setting is changed again. A setting that the node's parser or its processes refuse is taken back and recorded.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import AbstractContextManager

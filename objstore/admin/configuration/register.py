@@ -4,8 +4,6 @@ It is encrypted with a key that is derived from the cluster key, which is always
 chosen by an operator, and the names on a drive would let a thief test guesses.
 """
 
-from __future__ import annotations
-
 import hmac
 import logging
 from collections.abc import Callable

@@ -7,8 +7,6 @@ While the register cannot be written, as on full drives, a removed user must sti
 travel with the sender's configuration, and each node treats them as edits of its own files (credentials.py).
 """
 
-from __future__ import annotations
-
 import json
 import random
 import re

@@ -4,8 +4,6 @@ No result contains a secret. `is_remote` means that the caller is a user of the 
 Every function may raise DomainError, ConfigError or OSError.
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import re

@@ -4,8 +4,6 @@ Release 0.5 does not read the announcements on an upload's record. Without the m
 may be out of date.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from contextlib import closing

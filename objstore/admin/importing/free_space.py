@@ -1,7 +1,5 @@
 """Checks that MinIO's drives have space for a second copy of their data, or for its move."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ versions from those of other clients. A record that a power failure loses only m
 never changes a version without a record.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sqlite3

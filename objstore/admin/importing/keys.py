@@ -1,7 +1,5 @@
 """Brings one key of the destination into the state that it has in the source."""
 
-from __future__ import annotations
-
 import http.client
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A client of MinIO's admin API, which both a MinIO source and the destination serve."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The values and the interface that the import's passes share with the code for each API."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol

@@ -1,7 +1,5 @@
 """One pass of the import over a bucket: list both stores, plan, copy in parallel, and copy the settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial

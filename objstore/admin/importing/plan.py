@@ -1,7 +1,5 @@
 """Compares the versions of one key in both stores with the journal's records. The module is pure."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

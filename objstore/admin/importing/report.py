@@ -1,7 +1,5 @@
 """The counters and the problems that a pass reports."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Copies the settings of a bucket without replacing any that someone else has made in the destination."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ The result treats a local namesake like any other user: a name grants nothing, a
 that only restricts its bearer stays.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Only `objstore server` needs this, because only it imports into a cluster that has no other clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager

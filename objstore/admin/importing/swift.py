@@ -4,8 +4,6 @@ Manifests and symlinks are copied as they are, and segments as the ordinary obje
 keeps its name, and a manifest waits until the container with its segments has been copied.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The reasons for which a takeover does not go on. The arguments of each error are the lines of its message."""
 
-from __future__ import annotations
-
 import sqlite3
 import traceback
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The files in which a takeover keeps its state, and what they say about MinIO's files. See doc/formats/takeover.md."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

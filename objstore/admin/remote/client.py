@@ -5,8 +5,6 @@ console, and redirects are not followed. A request that gets no response is not 
 been applied.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 from collections.abc import Callable, Mapping

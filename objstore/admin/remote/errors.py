@@ -5,8 +5,6 @@
 An error that carries only a message has no kind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

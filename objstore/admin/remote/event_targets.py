@@ -1,7 +1,5 @@
 """The targets of events in a remote cluster, through its console's API. LocalTargets is the local equivalent."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from typing import Any
 

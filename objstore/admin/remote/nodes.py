@@ -1,7 +1,5 @@
 """The node operations of a remote cluster, through its console's API. LocalNodes is the equivalent for a directory."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.admin.nodes import JoinToken

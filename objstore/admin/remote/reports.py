@@ -3,8 +3,6 @@
 They have the same JSON form as the local reports.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from objstore.admin.remote.client import ConsoleClient, texts

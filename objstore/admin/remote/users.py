@@ -1,7 +1,5 @@
 """The users and access keys of a remote cluster, through its console's API. LocalUsers is the local equivalent."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """The usable capacity of each storage policy: the size of the objects that fit, after redundancy. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

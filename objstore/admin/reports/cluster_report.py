@@ -1,7 +1,5 @@
 """The status of a whole cluster as JSON values, merged from every node's node_report() into one health result."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence, Set

@@ -4,8 +4,6 @@ A partition leaves a drive to which the rings do not assign it as soon as its re
 drives. All partitions leave a drained drive, in steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The agent sends this report to other nodes, and cluster_report.py merges it with theirs.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import time

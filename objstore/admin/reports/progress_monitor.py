@@ -7,8 +7,6 @@ in sync show how large the awaited partitions will be. A node without such a dri
 While no drive awaits a partition, a poll only compares the sync states with the rings, and writes nothing.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import time

@@ -1,7 +1,5 @@
 """The client requests of the last 24 hours as JSON values, for the proxy of one directory or for all proxies."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

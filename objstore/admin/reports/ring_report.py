@@ -1,8 +1,6 @@
 """The status of each ring: its version, digest, balance and dispersion, pending moves, and nodes with a different
 file."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -4,8 +4,6 @@ Of the replicas of a database, the one with the latest creation or deletion coun
 sizes follow the objects with the delay of the container updater, which merges the pending rows.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterable, Mapping

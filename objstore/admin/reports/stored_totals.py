@@ -4,8 +4,6 @@ Each node reports totals by account partition. The replicas of a partition count
 The numbers follow the objects with the delay of the container updater.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from functools import partial, reduce

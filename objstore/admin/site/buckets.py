@@ -1,7 +1,5 @@
 """The items of the ledger for the settings of accounts and buckets. Swift's containers are buckets too."""
 
-from __future__ import annotations
-
 import math
 import re
 import secrets

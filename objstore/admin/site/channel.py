@@ -1,7 +1,5 @@
 """Requests to the other site, and the token that lets a cluster join another (doc/formats/site.md)."""
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib

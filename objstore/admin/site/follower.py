@@ -4,8 +4,6 @@ That node holds a lease, which is its name in the report. It renews the lease by
 over when the report has not changed for twice as long as the holder may work without a renewal.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import time

@@ -4,8 +4,6 @@ The pause lasts until the standby has everything. It is requested only after the
 within seconds, so a switch that cannot succeed refuses no write.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """The items of the ledger for users, access keys and IAM directories."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import asdict
 from functools import partial

@@ -4,8 +4,6 @@ An item, such as a bucket, has fields. Each field has a stamp, and keeps it afte
 later stamp of each field, so it is commutative and idempotent, and an item that one site lacks removes nothing.
 """
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Lets bucket replication copy the objects: the other site is one of its targets, and each bucket has a rule for it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

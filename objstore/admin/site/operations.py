@@ -3,8 +3,6 @@
 Functions block, and raise DomainError, ConfigError or OSError. Their results are JSON values.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Pairs two clusters and ends their pairing, on both sides. Functions block, and raise DomainError or OSError."""
 
-from __future__ import annotations
-
 import secrets
 import ssl
 import time

@@ -1,7 +1,5 @@
 """A round, in which a site records its own changes, applies those of the other site, and releases its buckets."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterator

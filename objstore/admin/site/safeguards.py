@@ -4,8 +4,6 @@ Each site lists its own in its report. A standby takes over `encrypt = all`, bec
 copies. The others depend on a site's files, targets or own buckets, so status and failover name those that it lacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from objstore.admin.configuration.catalog import NodeCatalog

@@ -1,7 +1,5 @@
 """The state of a pair of sites in words, for `objstore site status`, `objstore status` and the console."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -4,8 +4,6 @@
 /.site/<NUL>ledger/<NUL>report        the result of the latest round
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import logging

@@ -3,8 +3,6 @@
 middleware/auth/tempauth/access_keys.py describes the line format and explains why lines are never removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from objstore.admin.section_file import SectionFile

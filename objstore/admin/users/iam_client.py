@@ -1,7 +1,5 @@
 """Calls of the IAM API for commands, with the token of the user's Swift API session (s3/iam/endpoint.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import unquote, urlencode
 from xml.etree.ElementTree import Element, ParseError, fromstring

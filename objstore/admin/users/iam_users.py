@@ -1,7 +1,5 @@
 """The IAM users of all accounts, which include those of `mc admin` and of an import."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

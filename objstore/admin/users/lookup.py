@@ -1,7 +1,5 @@
 """Finds out whom a name of the form ACCOUNT:NAME means, in the proxy's configuration and in the account's IAM."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Each method that makes a change returns messages about the nodes that did not re
 themselves. The list is empty on success.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import suppress

@@ -7,8 +7,6 @@ Each node is started with the same access key and derives the same lines from it
 key publishes its lines like any edit of its file (admin/configuration/credentials.py).
 """
 
-from __future__ import annotations
-
 import hmac
 from dataclasses import replace
 

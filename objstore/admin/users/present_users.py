@@ -1,7 +1,5 @@
 """Finds out which user has each name now, so that reports and limits can tell that user from removed namesakes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import partial

@@ -4,8 +4,6 @@ A node of this release publishes a line that it has received like any other edit
 (admin/configuration/credentials.py). Nodes of this release never send such lines to each other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.admin.users.access_key_file import AccessKeyFile

@@ -4,8 +4,6 @@ DIR/etc/users.json has the generation of each user that the node has last seen: 
 thread compares the file with it after every change, and so does every command that changes a user.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -1,7 +1,5 @@
 """Makes an edit of a node's users or keys a change of the cluster's configuration (admin/configuration/)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 

@@ -8,8 +8,6 @@ All proxies accept the new key before any proxy uses it, so no user has to log i
 before it serves. If one that may not do so misses step 1, the rotation stops, and the new key has issued no token.
 """
 
-from __future__ import annotations
-
 import base64
 import secrets
 import time

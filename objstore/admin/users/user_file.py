@@ -6,8 +6,6 @@
 The second form has both names in unpadded base64. It is used for names that contain _ or other special characters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass

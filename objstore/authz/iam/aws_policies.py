@@ -3,8 +3,6 @@
 Source: docs.aws.amazon.com/aws-managed-policy/latest/reference/policy-list.html
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

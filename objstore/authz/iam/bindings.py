@@ -1,7 +1,5 @@
 """Looks up the IDs of the users and roles that a policy names. authz/policy/bindings.py has their stored form."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """The rules for access keys whose IDs do not name their account (doc/decisions/0058-minio-admin.md). Pure."""
 
-from __future__ import annotations
-
 import base64
 import re
 import secrets

@@ -6,8 +6,6 @@ A directory is stored as one JSON document, so every change is atomic, and no re
 Names are unique without regard to case, and each table has the lower-case name as its key.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

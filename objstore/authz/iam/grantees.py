@@ -4,8 +4,6 @@ A new grant is stored for the user who has the name now. A grant to a removed us
 an ACL and stores it again grants nothing to a namesake.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The callers to whom identity policies apply. The module is pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple

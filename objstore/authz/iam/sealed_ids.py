@@ -5,8 +5,6 @@
 A proxy therefore knows whose directory to read without an index, and refuses an invented ID without any request.
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import secrets

@@ -1,7 +1,5 @@
 """The proxy's service for IAM directories, as authorization and filters use it (proxy/identities/service.py)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Protocol

@@ -4,8 +4,6 @@ Sources: docs.aws.amazon.com/service-authorization/latest/reference/list_amazons
 docs.aws.amazon.com/AmazonS3/latest/userguide/acl-overview.html#permissions
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 READ, WRITE, READ_ACP, WRITE_ACP, FULL_CONTROL = "READ", "WRITE", "READ_ACP", "WRITE_ACP", "FULL_CONTROL"

@@ -4,8 +4,6 @@ They can create users and attach policies. A policy that allows `*` and withhold
 an Allow that names the service `admin` does.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from objstore.authz.policy.actions import DELETE_SNAPSHOT

@@ -5,8 +5,6 @@ With these lists, a misspelled action can be told from one whose feature this st
 Source: docs.aws.amazon.com/service-authorization/latest/reference/
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.authz.policy.actions import ACCOUNT_ACTIONS, BUCKET_ACTIONS, CHANGES_ACCOUNT, OBJECT_ACTIONS

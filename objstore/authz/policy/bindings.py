@@ -9,8 +9,6 @@ first external user of that name. A policy without bindings of its own digest wa
 matches every caller who has a plain name (authz/namesakes.py).
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

@@ -7,8 +7,6 @@ Sources: docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_condition-k
 docs.aws.amazon.com/service-authorization/latest/reference/list_amazons3.html
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -15,8 +15,6 @@ A principal is an account (arn:aws:iam::test:root, or its id), one of its users 
 Source: docs.aws.amazon.com/AmazonS3/latest/userguide/access-policy-language-overview.html
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

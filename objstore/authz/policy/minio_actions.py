@@ -5,8 +5,6 @@ the NotAction of an Allow. An Allow that names it grants nothing, and a pattern 
 not name it, so a policy that was written for AWS keeps its meaning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from objstore.authz.policy.aws_actions import OF_IDENTITIES

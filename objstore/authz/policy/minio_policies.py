@@ -3,8 +3,6 @@
 The functions take parsed JSON. They raise the usual errors of Python for a value of the wrong type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
 from typing import Any

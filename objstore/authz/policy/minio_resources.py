@@ -13,8 +13,6 @@ both stores (tests/clients/test_minio_resources.py).
 Each function takes and returns whole ARNs. Those of other services have no such differences.
 """
 
-from __future__ import annotations
-
 import re
 
 _S3 = "arn:aws:s3:::"

@@ -4,8 +4,6 @@ MinIO ignores the case of element names, a Principal, and elements that it does 
 like a misspelled known one is kept here, so that the parser refuses it: its author relies on a restriction.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches

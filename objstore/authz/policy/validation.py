@@ -1,7 +1,5 @@
 """Validates new bucket policies and session policies. Stored policies are only parsed (document.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from objstore.authz.policy.aws_actions import OF_BUCKETS, OF_IDENTITIES

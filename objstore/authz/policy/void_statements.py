@@ -5,8 +5,6 @@ relies on it, and nothing else would show the mistake. Any other part of an Allo
 Stored policies are not checked. Whether a principal exists is checked in authz/iam/bindings.py.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -11,8 +11,6 @@ position is found for the whole text at once, with one bit mask per character (t
 steps is the length of the pattern plus the length of the text. Pure.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import lru_cache

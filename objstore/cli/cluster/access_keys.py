@@ -1,8 +1,6 @@
 """objstore user add-key|list-keys|revoke-key|secret: manages the access keys with which S3 clients sign
 requests."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

@@ -1,7 +1,5 @@
 """The step of `objstore up` that waits for the node's addresses, which may come up after it, as after a power cut."""
 
-from __future__ import annotations
-
 from objstore.cli.terminal import OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.missing_addresses import MissingAddress, missing_addresses

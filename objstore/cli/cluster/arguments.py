@@ -3,8 +3,6 @@
 The administrative commands also accept the address of a console, from any host (cli/cluster/console_login.py).
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections.abc import Collection, Mapping, Sequence

@@ -3,8 +3,6 @@
 It has at most LINES_MAX lines. `objstore env` prints the settings of particular clients.
 """
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import textwrap

@@ -1,7 +1,5 @@
 """objstore check: verifies that all data is there, and shows what uses the space on the drives."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """The text of `objstore check`: its progress, its report, and the plan of --accept-loss. The module is pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The settings with which third-party clients reach a cluster, as shell commands or as configuration files."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """objstore config ACTION: shows and changes the settings of all nodes, checks the files, or locates the samples."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """objstore confirm-time DIR: accepts the time of a clock that has jumped."""
 
-from __future__ import annotations
-
 import argparse
 
 from objstore.cli.cluster.arguments import add_directory, existing_directory

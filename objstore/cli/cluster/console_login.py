@@ -7,8 +7,6 @@ The user comes from --as ACCOUNT:USER or ST_USER, and the key from ST_KEY or a p
 that cli/login.py reads work as well.
 """
 
-from __future__ import annotations
-
 import argparse
 import getpass
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The user and the access key that `objstore up` and `objstore env` present to the person who runs the cluster."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """objstore down DIR: stops a running cluster and waits until it has exited."""
 
-from __future__ import annotations
-
 import argparse
 
 from objstore.cli.cluster.arguments import add_directory, existing_directory, supervisor_response

@@ -1,7 +1,5 @@
 """objstore drive add|drain|replace|remove NODE DRIVE: changes one drive of a cluster, after showing the plan."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from pathlib import Path

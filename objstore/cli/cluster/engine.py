@@ -1,7 +1,5 @@
 """objstore engine [ENGINE]: shows or changes how the objects of each policy are stored."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

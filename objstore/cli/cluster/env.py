@@ -1,7 +1,5 @@
 """objstore env [CLIENT]: prints the settings with which aws, rclone, s3cmd, mc and swift reach a cluster."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """objstore events ACTION [NAME [URL]]: adds, lists, tests and removes the targets of bucket notifications."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """objstore init DIR: creates a cluster's directory without starting it."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from dataclasses import replace

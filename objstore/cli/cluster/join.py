@@ -1,7 +1,5 @@
 """objstore join HOST:PORT --token T --drives PATH…: adds this machine to a cluster as a node and starts it."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

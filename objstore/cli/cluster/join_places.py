@@ -1,7 +1,5 @@
 """The directory and the drives of `objstore join`: the default of the first, and the check for typos in the second."""
 
-from __future__ import annotations
-
 import difflib
 import os
 import shlex

@@ -1,7 +1,5 @@
 """objstore limit ACTION: lists, sets and removes the limits on request rate and bandwidth."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """objstore logs: searches and follows the logs of all nodes (admin/cluster_logs.py)."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

@@ -1,7 +1,5 @@
 """objstore metrics: prints a Prometheus scrape configuration with all servers of the cluster and the token."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """objstore node stop|start|drain|remove NODE and node token|holder|rotate-key: administers nodes."""
 
-from __future__ import annotations
-
 import argparse
 
 from objstore.admin import opening

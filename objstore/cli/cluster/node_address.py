@@ -1,7 +1,5 @@
 """objstore node address [NODE=ADDRESS ...]: lists the addresses of the nodes, or changes them on this stopped node."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

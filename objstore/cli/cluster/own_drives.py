@@ -1,7 +1,5 @@
 """The drives of `objstore policy add --own-drives`: NODE/DRIVE, DRIVE for that name on every node, or a path."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from objstore.admin.drive_changes import ChangeRequest, ResolvedChange, resolve_additions

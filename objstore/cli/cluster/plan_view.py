@@ -1,7 +1,5 @@
 """Formatting of the plan of a ring change as human-readable lines. This module does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from objstore.admin.drive_changes import drives_of

@@ -1,7 +1,5 @@
 """objstore policy: shows and adds storage policies, and states what they tolerate."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The lines in which `objstore policy` and `objstore init` state what a policy tolerates. This module does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.admin.policies import PolicyListing

@@ -3,8 +3,6 @@
 Container health checks run this every few seconds, so it imports no server code and no HTTP library.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import socket

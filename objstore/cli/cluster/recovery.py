@@ -1,7 +1,5 @@
 """The steps of `objstore up` that restore a directory from its drives, and find drives that have moved."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """objstore ring status|replicas|power|continue|pause|resume|push|rebuild: operates on all rings of a cluster."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

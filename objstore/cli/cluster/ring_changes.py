@@ -1,7 +1,5 @@
 """The flow that all ring-changing commands share: find the ring coordinator, show the plan, confirm it and apply it."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """objstore service install: writes a systemd unit that runs the node in a directory."""
 
-from __future__ import annotations
-
 import argparse
 import grp
 import os

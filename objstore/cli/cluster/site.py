@@ -1,7 +1,5 @@
 """objstore site ACTION: pairs a cluster with a second site, shows their state, and switches between them."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """objstore status: shows the whole cluster's health with its causes, and on request drives, processes and daemons."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

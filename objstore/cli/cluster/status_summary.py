@@ -1,7 +1,5 @@
 """The summary that `objstore status` prints first. Its length does not depend on the size of the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

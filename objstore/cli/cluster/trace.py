@@ -1,7 +1,5 @@
 """objstore trace: follows the requests of all nodes, or searches the recent ones (cluster/activity/)."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

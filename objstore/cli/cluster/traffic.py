@@ -1,7 +1,5 @@
 """objstore traffic [MODE]: shows or changes how the connections between servers are protected."""
 
-from __future__ import annotations
-
 import argparse
 import ipaddress
 import json

@@ -1,7 +1,5 @@
 """objstore up DIR: creates a cluster if there is none, and runs it until Ctrl-C or in the background."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """objstore usage: shows the requests, the transferred bytes and the stored bytes of each bucket and user."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """objstore user ACTION: manages the users and access keys in the proxy's [filter:tempauth] section."""
 
-from __future__ import annotations
-
 import argparse
 import getpass
 import json

@@ -3,8 +3,6 @@
 Standard output has one line for each user, which begins with ACCOUNT:USER. The explanations go to standard error.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 

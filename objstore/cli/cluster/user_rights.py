@@ -1,7 +1,5 @@
 """The rights of a user in `objstore user`: the options that grant them, their description, and checks of a new user."""
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import shlex

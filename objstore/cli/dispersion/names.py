@@ -5,8 +5,6 @@ policy. The numbers count up from a given start, and a name is skipped if its pa
 populate run therefore produces the same names and creates nothing new.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from itertools import count
 

@@ -3,8 +3,6 @@
 The command is idempotent. An existing sample is written again with the same empty or short body.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -5,8 +5,6 @@ handoffs, because a replica on a handoff is not in its place. It changes nothing
 Swift's report.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """The setup that both dispersion tools share: options, dispersion.conf, the cluster, a client and the policies."""
 
-from __future__ import annotations
-
 import argparse
 from dataclasses import dataclass
 from pathlib import Path

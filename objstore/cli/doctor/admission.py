@@ -1,8 +1,6 @@
 """The doctor's checks of which hosts may connect to the storage servers (cluster/local/peer_allowlist.py) and to
 rsync."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 

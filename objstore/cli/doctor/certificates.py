@@ -1,7 +1,5 @@
 """The doctor's checks of the TLS certificates of the proxy and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 

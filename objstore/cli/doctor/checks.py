@@ -1,7 +1,5 @@
 """The doctor's checks of the clock, resource limits, rsync, file modes, rings and ports."""
 
-from __future__ import annotations
-
 import hashlib
 import resource
 import shlex

@@ -4,8 +4,6 @@ S3 clients depend on correct clocks, because by default a request is refused if 
 before or after the server's time. Only this node and the cluster's own servers are queried.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

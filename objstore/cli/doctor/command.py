@@ -1,7 +1,5 @@
 """objstore doctor: finds problems with a node or its configuration, and suggests a one-line fix for each."""
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import json

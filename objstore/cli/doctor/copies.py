@@ -1,7 +1,5 @@
 """The doctor's check that the drives carry the current configuration (cluster/recovery/)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.cli.doctor.checks import DoctorFinding

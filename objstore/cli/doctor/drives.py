@@ -3,8 +3,6 @@
 The timestamps of stored objects also show whether the clock was ahead at some time.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shlex

@@ -1,7 +1,5 @@
 """The doctor's offer of minio_grants to a cluster that has minio_defaults and has never decided on it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

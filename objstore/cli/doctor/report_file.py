@@ -1,7 +1,5 @@
 """objstore doctor --report: writes the file for a bug report (admin/bug_report/)."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The doctor's check that no node offers plain HTTP to the network while another one serves HTTPS."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The doctor's check that MinIO's files, on drives that `objstore server` has taken over, are no longer needed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """One action of objstore iam, and the reading of the policy files that actions take."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """objstore iam KIND ACTION [NAME] [VALUE]: manages the identities of an account. Each action is a row in a table."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The actions of objstore iam for users, groups and roles."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Mapping

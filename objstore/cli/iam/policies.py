@@ -1,7 +1,5 @@
 """The actions of objstore iam for managed policies and OpenID Connect providers."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """objstore import SOURCE [BUCKET...]: copies buckets from another S3 or Swift store, or from MinIO's drives."""
 
-from __future__ import annotations
-
 import argparse
 from contextlib import closing
 from functools import partial

@@ -1,7 +1,5 @@
 """Shows the progress and the results of an import, as text or as one JSON object per line."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The drives of a stopped MinIO as the source of an import."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import time

@@ -1,7 +1,5 @@
 """The progress of an import over all its buckets, and the time that is left."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 

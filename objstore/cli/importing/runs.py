@@ -1,7 +1,5 @@
 """One run of `objstore import`: its state file, and its passes over any kind of source."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

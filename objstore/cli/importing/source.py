@@ -1,7 +1,5 @@
 """The source of an import and its credentials, which never appear on the command line."""
 
-from __future__ import annotations
-
 import configparser
 import json
 from collections.abc import Mapping

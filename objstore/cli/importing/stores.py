@@ -1,7 +1,5 @@
 """A running S3 or Swift store as the source of an import."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -5,8 +5,6 @@ NAME/public.crt, NAME/private.key    serve the host names in that certificate (t
 CAs/                                 authorities that outgoing connections trust besides those of the system
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """objstore server DRIVE...: starts a cluster from MinIO's command line and variables, by way of `objstore up`."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections.abc import Callable, Mapping

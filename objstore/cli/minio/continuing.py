@@ -1,7 +1,5 @@
 """The takeover that continues a partial import: it adds the listed items that can be read now."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import suppress

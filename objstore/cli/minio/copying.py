@@ -1,7 +1,5 @@
 """The takeover that copies MinIO's data, and the steps that it shares with the other kinds of takeover."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

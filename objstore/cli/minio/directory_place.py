@@ -12,8 +12,6 @@ Drives that have been erased lack the name, so they never meet the directory of 
 See doc/decisions/0065-minio-start.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

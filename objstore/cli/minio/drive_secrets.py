@@ -1,7 +1,5 @@
 """Verifies that the drives alone could restore a cluster's secrets, without which no object can be found."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from pathlib import Path

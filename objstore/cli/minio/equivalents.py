@@ -1,7 +1,5 @@
 """What to use in place of each MINIO_* variable that `objstore server` does not read."""
 
-from __future__ import annotations
-
 import re
 
 from objstore.cli.minio.variables import MinioVariables

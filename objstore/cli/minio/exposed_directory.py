@@ -4,8 +4,6 @@ The exposed directory stays the valid one until the drives have a sealed copy. A
 changes nothing, and the next one copies the directory again.
 """
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

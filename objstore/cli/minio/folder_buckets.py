@@ -3,8 +3,6 @@
 DIR/etc/folders.json lists the names for which this node has done that.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Collection

@@ -3,8 +3,6 @@
 It is a process of its own, because the one that imports must have no threads when it forks the cluster.
 """
 
-from __future__ import annotations
-
 import argparse
 import mmap
 import os

@@ -4,8 +4,6 @@ After a kill or a power cut, the object updater has yet to send the rows of the 
 buckets before that would copy those objects again, and its conditional writes would be refused.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress

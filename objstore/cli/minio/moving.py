@@ -1,7 +1,5 @@
 """Runs a move of MinIO's data or its retry (admin/importing/moving/), and says what follows from a failure."""
 
-from __future__ import annotations
-
 from objstore.admin.importing.moving.procedure import move
 from objstore.admin.importing.moving.retry import give_up, retry
 from objstore.admin.importing.takeover_errors import TakeoverError

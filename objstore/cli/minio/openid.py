@@ -5,8 +5,6 @@ policies gets a role that trusts the users whose claim names that policy. The ro
 each start removes those that the variables no longer ask for.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Runs a cluster in a child process, at an address that no client knows, so that none sees a half-finished import."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import signal

@@ -3,8 +3,6 @@
 The package does not install that name. A user creates it as a link to `objstore`, and the image has it as a script.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -3,8 +3,6 @@
 They wait for "API:", "WebUI:" or "MinIO Object Storage Server", which MinIO prints once it serves.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from typing import TextIO

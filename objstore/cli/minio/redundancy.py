@@ -4,8 +4,6 @@ It has the parity that MinIO chooses for the same drives. A write needs one frag
 scheme has fewer data fragments where writes would otherwise stop with one node, and three drives get replicas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.cluster.policies.advice import REPLICAS

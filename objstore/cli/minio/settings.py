@@ -1,7 +1,5 @@
 """The MINIO_* variables that become settings, event targets and buckets."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

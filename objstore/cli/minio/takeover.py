@@ -4,8 +4,6 @@ The data goes into a hidden folder on each drive, which then serves as the drive
 result, the cluster runs only for the import, on a port that no client knows. See doc/decisions/0080-minio-drives.md.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """MinIO's environment variables, with their _FILE forms and the file that MINIO_CONFIG_ENV_FILE names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path

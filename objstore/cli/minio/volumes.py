@@ -1,7 +1,5 @@
 """The drives and the peers that MinIO's arguments name, and the folders on those drives that stand for buckets."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

@@ -1,7 +1,5 @@
 """objstore access: shows a user's permissions on a bucket or an object, and the rule that decides each one."""
 
-from __future__ import annotations
-
 import argparse
 import json
 

@@ -3,8 +3,6 @@
 A new setting is a row in admin/buckets/settings.py, and a new action is a row in ACTIONS.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Callable, Mapping

@@ -3,8 +3,6 @@
 Each request converts one window of keys (object_layer/conversion/), so the command can be interrupted and repeated.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

@@ -1,7 +1,5 @@
 """objstore bucket events ACTION BUCKET: shows, sets and removes the notification rules of a bucket."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """objstore bucket lifecycle ACTION BUCKET: shows, sets, removes and previews the lifecycle rules of a bucket."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -3,8 +3,6 @@
 The cluster does the work (container/passes/move/), so the command can be interrupted and repeated at any time.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

@@ -1,7 +1,5 @@
 """What the commands for the rules of a bucket share: `objstore bucket lifecycle` and `objstore bucket events`."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

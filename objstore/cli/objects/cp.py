@@ -1,7 +1,5 @@
 """objstore cp: copies files and directories into, out of or within the cluster."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

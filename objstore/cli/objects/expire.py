@@ -1,7 +1,5 @@
 """objstore expire: sets or clears the expiry time of an object."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """objstore lock: shows and changes the retention and the legal hold of a version in a bucket with object lock."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

@@ -1,7 +1,5 @@
 """objstore ls: lists buckets, or the objects in one bucket, like a directory."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The progress display, with one line per active transfer and a total. It is drawn in place, and only on a terminal."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable

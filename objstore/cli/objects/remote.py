@@ -1,7 +1,5 @@
 """Shared code of the object commands: the account's session, the parsing of locations and the formatting of names."""
 
-from __future__ import annotations
-
 import argparse
 import io
 import re

@@ -1,7 +1,5 @@
 """objstore restore: makes an earlier state of a bucket current, or writes it into another bucket."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from functools import partial

@@ -1,7 +1,5 @@
 """Shows the plan of a restore, asks for confirmation, and executes it. `objstore restore` and `trash` share this."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

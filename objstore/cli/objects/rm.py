@@ -1,7 +1,5 @@
 """objstore rm: deletes objects, everything below a prefix, or a whole bucket."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterable, Iterator

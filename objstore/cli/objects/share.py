@@ -5,8 +5,6 @@ It is never made public, because it also holds the segments of deleted objects.
 Source: Swift API guide, "Access Control Lists".
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Callable, Mapping

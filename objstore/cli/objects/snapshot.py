@@ -1,7 +1,5 @@
 """objstore snapshot: creates, lists, deletes and schedules the snapshots of a versioned bucket."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

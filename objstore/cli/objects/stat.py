@@ -1,7 +1,5 @@
 """objstore stat: shows the metadata of an account, a bucket or an object."""
 
-from __future__ import annotations
-
 import argparse
 import json
 

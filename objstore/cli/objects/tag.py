@@ -1,7 +1,5 @@
 """objstore tag: shows and changes the tags of an object or a bucket. S3 clients see the same tags."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Mapping

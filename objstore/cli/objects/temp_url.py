@@ -4,8 +4,6 @@ The link is signed locally with a key of the account or the container, which the
 command offers to create one.
 """
 
-from __future__ import annotations
-
 import argparse
 import ipaddress
 import json

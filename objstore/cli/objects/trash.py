@@ -1,7 +1,5 @@
 """objstore trash: lists, restores and permanently deletes what a bucket has kept of deleted and overwritten objects."""
 
-from __future__ import annotations
-
 import argparse
 import json
 

@@ -1,7 +1,5 @@
 """objstore versions: lists the versions of an object, and can make an earlier version the current one."""
 
-from __future__ import annotations
-
 import argparse
 import json
 

@@ -5,8 +5,6 @@ the start. The process's standard error goes to <run dir>/<server>.err and is sh
 output, set log_file, which is rotated.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

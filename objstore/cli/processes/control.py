@@ -5,8 +5,6 @@ process runs the server's own command in its own session and is recorded in a pi
 still belongs to the process that was started (runtime/process/pid_files.py).
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

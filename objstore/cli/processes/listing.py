@@ -1,7 +1,5 @@
 """The process listing and the age argument that objstore-oldies and objstore-orphans share."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Sequence

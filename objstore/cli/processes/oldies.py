@@ -1,7 +1,5 @@
 """objstore-oldies: lists long-running objstore processes, such as those that still run old code after an upgrade."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 

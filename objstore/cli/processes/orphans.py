@@ -5,8 +5,6 @@ supervisor of `objstore up`. A process that runs a single pass (--once) also cou
 an objstore title is an orphan, which was started by hand or has lost its pid file.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

@@ -4,8 +4,6 @@ The command checks the configuration first and sends no signal if it is invalid.
 new workers have replaced all old ones. No request is dropped.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

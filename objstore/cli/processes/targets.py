@@ -9,8 +9,6 @@ A server's configuration is the first of these that exists:
 A daemon uses its server's configuration. A separate object-expirer.conf or container-reconciler.conf takes precedence.
 """
 
-from __future__ import annotations
-
 import fnmatch
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A check receives the responses of all hosts and returns human-readable lines and
 never raises because of a host's response. An unusable response counts as no result.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The options are those of swift-recon. The queries are GET /recon/… requests (m
 also work against Swift's servers.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

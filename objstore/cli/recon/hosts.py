@@ -4,8 +4,6 @@ A host that does not respond or sends garbage affects only its own results. Resp
 bounded and the type of the parsed JSON is never assumed.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """Summaries of the numbers that hosts report, in the format of swift-recon. This module does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

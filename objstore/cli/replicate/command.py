@@ -1,7 +1,5 @@
 """objstore replicate ACTION BUCKET [DESTINATION]: sets a bucket's replication rules, and checks the copy."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

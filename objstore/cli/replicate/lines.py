@@ -1,7 +1,5 @@
 """The text that `objstore replicate` prints. A status is the JSON form of a DestinationStatus."""
 
-from __future__ import annotations
-
 import time
 
 from objstore.admin.buckets.replication import JsonObject

@@ -1,7 +1,5 @@
 """objstore replicate target ACTION [NAME [STORE]]: the operator's command for the targets of replication."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterator

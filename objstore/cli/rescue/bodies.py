@@ -3,8 +3,6 @@
 See "Manifests, symlinks and versions" in doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import base64
 import io
 import json

@@ -4,8 +4,6 @@ The names of an object's writes on all drives are resolved together, as one serv
 moves between policies, the newest state in any policy counts (decision 44).
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """objstore rescue FOLDER --drives PATH ...: copies the objects on drives into a folder."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

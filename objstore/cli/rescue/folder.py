@@ -7,8 +7,6 @@ order, so a repeated run chooses the same names.
 A file appears only when it is complete and verified. It has the time of its object, by which a later run recognizes it.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Copies the stored body of one object from its replicas or fragments, and verifies all of it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from typing import BinaryIO

@@ -6,8 +6,6 @@ the read-only commands are in cli/ring_builder/views.py.
 Exit codes: 0 success; 1 success with a warning, or nothing to do; 2 error.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,8 +1,6 @@
 """The device commands of objstore-ring-builder: add, search, list_parts, set_weight, set_region, set_zone, set_info and
 remove."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any

@@ -3,8 +3,6 @@
 A command that changes files holds the directory's .lock, as Swift's tool does, so only one runs at a time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The argument parser of objstore-ring-builder. Each command has an example in its --help."""
 
-from __future__ import annotations
-
 import argparse
 from functools import cache
 

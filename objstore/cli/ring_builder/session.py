@@ -1,7 +1,5 @@
 """The context that every objstore-ring-builder command receives: its arguments, its files and the standard streams."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The reporting commands of objstore-ring-builder (show, validate, dispersion and version) and the device table."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

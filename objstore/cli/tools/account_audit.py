@@ -5,8 +5,6 @@ then compares the replicas of every object that any listing contains. It only re
 differences. Replicas may legitimately differ right after a write.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

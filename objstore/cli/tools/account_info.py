@@ -1,7 +1,5 @@
 """objstore-account-info FILE: shows the contents of one account database and where it belongs."""
 
-from __future__ import annotations
-
 import sys
 
 from objstore.cli.tools.database_info import info_main

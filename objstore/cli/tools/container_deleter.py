@@ -8,8 +8,6 @@ version that has an id is kept.
 See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -4,8 +4,6 @@ The commands read only the file and change nothing (db/maintenance/snapshot.py).
 available, they also check that the file is in the right place and show where its replicas belong.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterator, Mapping

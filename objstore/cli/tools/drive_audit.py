@@ -5,8 +5,6 @@ harm. If most drives of the node have errors, the likely cause is a controller, 
 is unmounted.
 """
 
-from __future__ import annotations
-
 import argparse
 import glob
 import json

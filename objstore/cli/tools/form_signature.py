@@ -4,8 +4,6 @@ The signature is computed locally, without contacting the cluster. The key is a 
 container.
 """
 
-from __future__ import annotations
-
 import argparse
 import html
 import json

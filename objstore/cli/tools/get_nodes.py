@@ -4,8 +4,6 @@ The command prints the partition, the hash, all primaries and the first handoffs
 server and list each directory. It reads a ring and swift.conf, and uses the network only with --head.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

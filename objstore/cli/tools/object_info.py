@@ -9,8 +9,6 @@ A packed record is named by the path that it would have as a file. The path of t
 records of an object, and need not exist either.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

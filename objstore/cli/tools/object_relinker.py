@@ -4,8 +4,6 @@
 does at once what the object replicator would do over its next passes. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -4,8 +4,6 @@ The command writes one row of the queue .misplaced_objects to its container serv
 operator knows to be in the wrong storage policy, and whose row was queued long ago or never.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """HEAD requests to single replicas, for `objstore-get-nodes --head`. Unlike curl, they prove the cluster key."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path

@@ -5,8 +5,6 @@ one page per replica. A replica that does not respond or fails midway is reporte
 rows would prove nothing.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -9,8 +9,6 @@
 Data without a checksum (dynamic large objects and nested manifests) is verified only by its length.
 """
 
-from __future__ import annotations
-
 import http.client
 import os
 from collections.abc import Callable, Mapping, Sequence

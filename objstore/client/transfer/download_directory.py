@@ -5,8 +5,6 @@ existing link can lead outside. An incomplete file is named .objstore-<name>-<et
 therefore resume, and a download of another version does not reuse its data.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import hashlib

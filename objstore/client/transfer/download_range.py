@@ -4,8 +4,6 @@ This module does no network I/O. feed() takes the data in order, and raises an e
 checksum. After an interruption, the download resumes at `position`.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable, Sequence
 

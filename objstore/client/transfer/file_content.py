@@ -1,7 +1,5 @@
 """Reads regions of local files in chunks, for hashing and for uploads with progress reports."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Callable, Iterator

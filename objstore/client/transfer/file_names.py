@@ -4,8 +4,6 @@ An object name can be any text, but a path component cannot be empty, `.`, `..` 
 never adjusted, because two objects must not map to one file, and no file may end up outside the destination.
 """
 
-from __future__ import annotations
-
 PART_BYTES_MAX = 255
 
 

@@ -1,7 +1,5 @@
 """The walk of a local directory tree in the order of object names, with a reason for each file that is excluded."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

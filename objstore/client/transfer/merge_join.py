@@ -1,7 +1,5 @@
 """A merge join of two sorted streams, which compares a tree with a listing of any length in constant memory. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 

@@ -4,8 +4,6 @@ An upload that was interrupted stays open, so that the same command can resume i
 abandoned. An upload that can never succeed is aborted at once.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The information about a remote object that a transfer needs before it reads or replaces the object."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ trailing slash, or a local directory. If the only source is a directory, its con
 whether or not that exists, so that repeating the command resumes the copy. With several sources, each keeps its name.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Segments are kept in a container with versioning, where they may still be read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache, partial

@@ -6,8 +6,6 @@ With these names, a resumed upload of the same file finds its earlier segments, 
 not. See doc/formats/objects.md. Source: Swift API guide, "Static large objects".
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -4,8 +4,6 @@ A large object is copied piece by piece, so two objects never share parts or seg
 the pieces are valid parts, and otherwise has segments of its own. Pieces from an earlier attempt are not copied again.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

@@ -9,8 +9,6 @@
    if the container may keep versions, or if another client has written the object in the meantime.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Mapping

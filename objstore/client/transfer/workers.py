@@ -4,8 +4,6 @@ Each worker thread handles one file at a time. A fixed number of slots limits th
 many segments a file has.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence

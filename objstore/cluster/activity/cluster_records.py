@@ -1,7 +1,5 @@
 """Sends a RecordQuery to all nodes through their agents, and merges the responses."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

@@ -8,8 +8,6 @@ The node's proxy workers, its console and its commands append to the spool while
 watching. Traces, searches and audit targets read from it. Methods block and raise OSError, unless they say otherwise.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import socket

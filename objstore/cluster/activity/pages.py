@@ -4,8 +4,6 @@ A query without a cursor searches the recent records, and returns the cursor aft
 next query returns what has been added since. Either makes the node keep records for a while.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

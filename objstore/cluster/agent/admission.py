@@ -6,8 +6,6 @@
    adds the node to the members file and its drives to the rings. This step is idempotent.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import math

@@ -9,8 +9,6 @@ The signature is verified before any of the body is read. Bodies are JSON or pac
 An error response has a status and the body {"error": text}. The text never contains a secret.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable, Iterable

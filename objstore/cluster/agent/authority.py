@@ -9,8 +9,6 @@ Any other node that finds such a key in its directory sends it to the coordinato
 it. This one rule covers a handover, an upgrade, a restored directory and a lost coordinator that returns.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from datetime import UTC, datetime

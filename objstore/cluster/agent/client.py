@@ -4,8 +4,6 @@ connect() reads DIR/etc, where the members file names the coordinator and the cl
 agent keeps that file up to date, so a command connects to the coordinator directly instead of through its agent.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

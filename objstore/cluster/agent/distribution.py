@@ -8,8 +8,6 @@ In a small cluster each poll carries the view of all nodes. In a large one it ca
 the view when a command needs it.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable

@@ -12,8 +12,6 @@ without one, and the coordinator does nothing twice. If the cluster key is repla
 secrets are no longer valid. The same command with a new token then fetches them again for the same node.
 """
 
-from __future__ import annotations
-
 import io
 import ipaddress
 import json

@@ -5,8 +5,6 @@ used, and the cluster's secrets. The file is written atomically, and rewritten i
 with another token.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass
 from pathlib import Path

@@ -13,8 +13,6 @@ removal that caused it, and does not pass it to the removed node. A coordinator 
 a removal learns of it by the same request, and repeats it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

@@ -9,8 +9,6 @@ rotation completes automatically even after an interruption or a change of coord
 The removal of a node sets `key_generation` in the members file, and rotations follow until the key has reached it.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Collection, Mapping

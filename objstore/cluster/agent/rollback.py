@@ -15,8 +15,6 @@ A counter rises by a random step, and only after its witness has confirmed the l
 rollback can thus neither repeat nor overtake the lost values. Without its file, a node begins a new series.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import secrets

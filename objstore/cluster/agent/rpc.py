@@ -4,8 +4,6 @@ Every call blocks until its timeout at most, and validates the response. A refus
 peer gave.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Mapping, Sequence

@@ -5,8 +5,6 @@ join(), where it presents a token, and in key_catch_up, which checks its certifi
 agents and large rings, and therefore run in native threads.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -6,8 +6,6 @@ builders are then recreated from the newest rings on any node, and the version j
 lost coordinator is older than every change by the new one.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import logging

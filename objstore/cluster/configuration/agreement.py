@@ -3,8 +3,6 @@
 Status must be quick, so this module has its own table instead of importing the settings classes. A test compares them.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -7,8 +7,6 @@
 A removal stays as an entry without a value, so that a node which missed it cannot undo it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace

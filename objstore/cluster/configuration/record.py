@@ -3,8 +3,6 @@
 It is written after the ini files. After a crash between the two, the node repeats edits that change nothing.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

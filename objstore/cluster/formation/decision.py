@@ -4,8 +4,6 @@ Only the first peer of the list founds a cluster, and only when every peer repor
 list. A peer that does not respond may be the last one with data, so its silence is never taken as consent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

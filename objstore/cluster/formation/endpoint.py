@@ -1,7 +1,5 @@
 """The server side of greeting.py. It runs alone while a node has no cluster, and in front of the agent afterwards."""
 
-from __future__ import annotations
-
 import json
 import logging
 import math

@@ -3,8 +3,6 @@
 The files are written to a draft directory, and its rename to DIR/etc creates the cluster.
 """
 
-from __future__ import annotations
-
 import secrets
 import shutil
 from collections.abc import Sequence

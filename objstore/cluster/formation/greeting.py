@@ -13,8 +13,6 @@ A removed node still has the secret, so after a removal the cluster's secrets go
 receiver greets that address in turn, and expects the claim of this very request in the response.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import secrets

@@ -6,8 +6,6 @@ does not have is either new or has lost its directory. Its drives are marked as 
 quorum until they have been backfilled. The file DIR/.peer/late records this before the members file changes.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace

@@ -9,8 +9,6 @@ next start completes an opening that a crash has interrupted. Running processes 
 which changes the rings. See doc/decisions/0079-opening-a-cluster.md.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

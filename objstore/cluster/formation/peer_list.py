@@ -4,8 +4,6 @@ A peer is a host name or an IP address. The rings and the members file store it 
 by name may change its address.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Mapping, Sequence

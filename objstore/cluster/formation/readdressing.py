@@ -12,8 +12,6 @@ ids, so every step can be repeated even if two nodes swap their addresses. No se
 See doc/decisions/0013-membership.md.
 """
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ The check needs no peer to respond, so a cluster can restart in any order. It st
 replaced. Such a directory lacks the writes that its replacement acknowledged, although its drives claim to be in sync.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -8,8 +8,6 @@ DIR/etc/peers.key (mode 0600) holds the derived key for the agent. The secret it
 DIR/etc/peers.derived exists if the secret was derived from the root keys. Such a key seals nothing.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from dataclasses import dataclass, field

@@ -1,8 +1,6 @@
 """The results of probing drives (cluster/status/drive_probes.py), and the problems that they show. This module does no
 I/O."""
 
-from __future__ import annotations
-
 import enum
 from collections import Counter
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ The count compares the sync state on the drives with the current rings, and only
 the node counts immediately, whether or not the replicators have loaded it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import suppress

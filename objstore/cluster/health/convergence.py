@@ -18,8 +18,6 @@ its space, as soon as it has missed one write.
 A record or a report that is missing or unreadable is not evidence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ While there is such a failure, problems of those kinds count as its consequences
 Requests that fail are an outage, whatever the severity of the single problems.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

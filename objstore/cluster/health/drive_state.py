@@ -3,8 +3,6 @@
 The functions only read, and the count of async pendings is bounded. Any call blocks for as long as the drive stalls.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

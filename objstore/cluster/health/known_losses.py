@@ -5,8 +5,6 @@
 An object that refers to a missing one is an example. `objstore check` writes the file, and `objstore status` reads it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ The rings must be readable and belong to this cluster, and the hash secrets must
 written. With other secrets every path would be wrong, and the cluster would appear empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial

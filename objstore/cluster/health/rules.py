@@ -10,8 +10,6 @@ OK: There is no problem.
 An outage outranks all three. diagnosis.py derives it from the replicas that requests need.
 """
 
-from __future__ import annotations
-
 import enum
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

@@ -4,8 +4,6 @@ The reader of status may know only S3, so each part is named by the data or the 
 `objstore status --verbose` lists the processes and daemons under their own names.
 """
 
-from __future__ import annotations
-
 import re
 
 from objstore.core.account_names import short_account

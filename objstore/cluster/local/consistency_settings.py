@@ -1,7 +1,5 @@
 """The consistency that a cluster directory configures, for the commands that report on the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.cluster.directory import ClusterDirectory

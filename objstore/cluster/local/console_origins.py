@@ -4,8 +4,6 @@ Unless the console forwards them (console/forwarding.py), its pages send request
 supervisor runs both servers, it adds these settings to the proxy's configuration in memory. No file is changed.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import socket

@@ -5,8 +5,6 @@
 A converter resumes from the file. If the file is lost, the conversion begins with the first partition again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 from pathlib import Path

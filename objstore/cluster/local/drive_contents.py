@@ -3,8 +3,6 @@
 `top` is the ring's directory on the drive: accounts, containers or objects[-N].
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from objstore.runtime.disk import partition_tree

@@ -1,7 +1,5 @@
 """Sampling of the data on a drive, to determine whether it was written with a cluster's hash secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from pathlib import Path

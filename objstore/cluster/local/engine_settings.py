@@ -12,8 +12,6 @@ the packed engine writes. All processes of a node must therefore have reached a 
 Different nodes may be in any stages, because they exchange objects and not their stored form.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass

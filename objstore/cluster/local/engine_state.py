@@ -1,8 +1,6 @@
 """The storage engines of the nodes in one directory, as `objstore engine` reads and changes them, directly or by an
 agent."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

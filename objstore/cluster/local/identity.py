@@ -1,7 +1,5 @@
 """Construction of a server's or daemon's cluster and drive identity checks from its settings (decision 28)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace

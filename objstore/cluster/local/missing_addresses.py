@@ -3,8 +3,6 @@
 Such an address may not be up yet, or the machine may have moved. The start and the doctor cannot tell which.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -9,8 +9,6 @@ A new node is allowed within a second or two after its ring arrives, and a node 
 fifteen seconds. If a ring cannot be read, its previous addresses stay allowed.
 """
 
-from __future__ import annotations
-
 import _socket
 import ipaddress
 import logging

@@ -4,8 +4,6 @@ A server refuses requests for a policy that it does not know. A new policy there
 deprecated, so that no client can choose it. It is offered to clients once all processes of all nodes have loaded it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.cluster.ini_editor import IniEditor

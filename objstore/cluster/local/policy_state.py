@@ -9,8 +9,6 @@
 Every step can be repeated. All except the first end with a reload.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass, replace
 

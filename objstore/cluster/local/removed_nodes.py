@@ -5,8 +5,6 @@ started nor reported. The marker applies only while no ring names the node, so a
 node without the marker is started even if it has no drives, because it may be waiting for its first one.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory

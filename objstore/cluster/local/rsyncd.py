@@ -12,8 +12,6 @@ drive's label. On a dedicated node, rsync is a system service (etc/rsyncd.conf-s
 See doc/formats/replication.md and rsyncd.conf(5).
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

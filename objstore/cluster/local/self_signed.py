@@ -14,8 +14,6 @@ A renewal keeps the key, so it replaces a single file and no reader sees a misma
 folder, because the proxy, the agent and commands all make them.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import socket

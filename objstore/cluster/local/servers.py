@@ -5,8 +5,6 @@ scan_servers() is for commands that only inspect the cluster. It does not check 
 code that the files name.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator
 from contextlib import suppress

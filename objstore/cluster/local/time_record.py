@@ -4,8 +4,6 @@ Every server and daemon holds a shared lock while it runs. A process that finds 
 restart, and may not compare the boot clock with the one in the file.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import math

@@ -1,7 +1,5 @@
 """A private certificate authority, and the server certificates that it signs. This module does no I/O."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import secrets

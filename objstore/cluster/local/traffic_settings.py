@@ -3,8 +3,6 @@
 Running processes follow the file (cluster/trust/live_traffic.py), so a change needs no reload.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

@@ -5,8 +5,6 @@ its first line, which stays the same when it is renamed, and also when logrotate
 raise OSError.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -8,8 +8,6 @@
 Every field of a LogLine is printable, so it can be sent to a terminal.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

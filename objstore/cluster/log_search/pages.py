@@ -4,8 +4,6 @@ A machine without a cursor returns its newest matching lines, and a cursor. With
 written since. Machines keep no state between queries.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field

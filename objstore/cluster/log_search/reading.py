@@ -4,8 +4,6 @@ A search reads all logs backwards together, so that it has covered each of them 
 limit. It holds one block of each log in memory, apart from its result.
 """
 
-from __future__ import annotations
-
 import heapq
 import json
 import re

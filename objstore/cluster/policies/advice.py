@@ -4,8 +4,6 @@ It is the one with the largest usable capacity among those that are as safe as t
 and writes continue after the same failures, and data survives two failed drives and, given two nodes, one failed node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from objstore.cluster.policies.guarantees import (

@@ -1,7 +1,5 @@
 """A storage policy as the operator specifies it: NAME[:SCHEME[:ENGINE]], such as gold:3 or cold:4+2:files. Pure."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

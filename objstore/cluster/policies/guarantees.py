@@ -3,8 +3,6 @@
 A request needs the account and the container as well as the object, so a statement is the weakest of the three rings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

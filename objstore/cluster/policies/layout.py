@@ -4,8 +4,6 @@ A layout is either measured in a ring's table, or predicted from the drives alon
 ring builder meets exactly (ring/builder/plan.py), so it needs no table and is fast for any ring.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence

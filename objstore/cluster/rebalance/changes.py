@@ -8,8 +8,6 @@ that the drive's node found on it.
      "account": 6202}}, "drive": "d1"}
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

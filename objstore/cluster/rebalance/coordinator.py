@@ -11,8 +11,6 @@ Operators can still work by hand. A builder that was edited is adopted under a n
 that no local builder produced is reported and never overwritten.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

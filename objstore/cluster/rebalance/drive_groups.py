@@ -5,8 +5,6 @@ named after the policy for which it was created. Its drives record that name in 
 group survives the loss of the builders, and passes to a drive's replacement.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from objstore.cluster.rebalance.changes import AddDrives

@@ -5,8 +5,6 @@ rings does not replicate to the new locations of partitions, so the next step mu
 rings there. cluster/rebalance/steps.py has the rule for servers that do not report their rings.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

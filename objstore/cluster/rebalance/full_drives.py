@@ -5,8 +5,6 @@ full drives, uploads would thus fail for the hours that a large step takes. The 
 partitions of each drive, and their space is freed before the others follow (steps.py).
 """
 
-from __future__ import annotations
-
 import copy
 import math
 from collections import Counter

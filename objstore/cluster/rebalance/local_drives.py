@@ -5,8 +5,6 @@ place (new_drive_place.py), be mounted if the node's drives are mount points, be
 and hold no data that could resurrect deleted objects.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ steps.py has the rules. A process under `objstore up` (node/steps.py) applies th
 reports them.
 """
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 from functools import partial

@@ -6,8 +6,6 @@ A lost node may be stolen, so it leaves the members even if the rings cannot do 
 then lists it as departed, and the coordinator tries again whenever the rings have changed.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Mapping, Sequence

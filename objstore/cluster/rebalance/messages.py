@@ -3,8 +3,6 @@
 Both ends validate what they receive. This module does no I/O.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from typing import Any

@@ -8,8 +8,6 @@
 A typo or a forgotten mount must not put data on the system's disk, or two replicas on one disk.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass

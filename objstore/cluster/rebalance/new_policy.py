@@ -4,8 +4,6 @@ The policy enters the coordinator's own swift.conf as pending. A repeated reques
 no second ring. admin/policies.py then introduces the policy on every node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import count
 from pathlib import Path

@@ -4,8 +4,6 @@ A node's name is that of its directory, DIR/etc/<node>. Its addresses are those 
 listen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from objstore.cluster.directory import STORAGE_KINDS

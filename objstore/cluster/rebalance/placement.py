@@ -12,8 +12,6 @@ coordinator.py calls this module, which does no I/O, for every ring that a chang
 ring_rules.py has stricter rules for clusters with erasure coding, and for rings that are gaining replicas.
 """
 
-from __future__ import annotations
-
 import copy
 import math
 from collections import Counter

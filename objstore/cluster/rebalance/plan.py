@@ -5,8 +5,6 @@ at most one replica of a partition, and the next step waits for min_part_hours. 
 applied.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass, field

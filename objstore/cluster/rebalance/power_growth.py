@@ -4,8 +4,6 @@ The change records the wanted power in the rings themselves, so that any later c
 step then takes every such ring to its next state (core/part_power.py). See doc/decisions/0069-growing-rings.md.
 """
 
-from __future__ import annotations
-
 import copy
 import math
 import shlex

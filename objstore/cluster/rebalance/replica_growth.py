@@ -5,8 +5,6 @@ adds one replica to every partition (ring_rules.py). Even the first replica is t
 converged. doc/decisions/0027-joint-quorums.md explains why reads and writes stay consistent.
 """
 
-from __future__ import annotations
-
 import copy
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

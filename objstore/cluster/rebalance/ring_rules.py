@@ -12,8 +12,6 @@ tolerate as much, and to any ring until it has the replica count that an operato
   quorum of the previous ring, and from r = 2 on, it needs no more than the r that are in sync.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

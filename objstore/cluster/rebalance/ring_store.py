@@ -10,8 +10,6 @@ later crash moves the remaining files. All rings of a change therefore change to
 the builder beside it. coordinator.py calls this module under its lock.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace

@@ -4,8 +4,6 @@ Spreading that copy gives more space, but the loss of any one drive then loses d
 the drive enters the rings without partitions, and the automatic steps add a replica to each (replica_growth.py).
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace

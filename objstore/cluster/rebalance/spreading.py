@@ -5,8 +5,6 @@ would depend on nodes that have not started yet. The drives therefore enter the 
 steps (steps.py), which wait for every node, then move or add one replica of each partition at a time.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Mapping
 

@@ -21,8 +21,6 @@ drive has finished the rings' state. They do not wait for a minority of nodes th
 themselves. A doubling begins only when no other steps remain, and no other step runs until it has ended.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from collections.abc import Set as AbstractSet

@@ -4,8 +4,6 @@ Names are spread evenly over partitions, so a few partitions of a drive are repr
 added up, and the other partitions are only counted. The functions only read, and skip a drive that cannot be read.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

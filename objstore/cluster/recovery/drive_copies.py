@@ -12,8 +12,6 @@ Several processes write copies: the node, and each command that has changed DIR/
 under a lock of DIR, and only while DIR/etc still equals it. A drive's copy is never replaced by an earlier generation.
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 import time

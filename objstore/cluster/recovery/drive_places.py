@@ -6,8 +6,6 @@ siblings, are changed to lead there. Nothing is written to a drive.
 DIR/etc/drives.json, {"<node>/<drive>": target}, repeats the links, so that DIR/etc alone describes a directory.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator, Mapping, Sequence

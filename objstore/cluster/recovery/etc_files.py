@@ -4,8 +4,6 @@ The content is the zlib stream of a JSON object: {relative path: {"mode": permis
 data. A symbolic link is stored as the file or the folder that it leads to.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -3,8 +3,6 @@
 Any copy serves if it has the content with the recorded checksum. The damaged file is kept in DIR/etc.damaged-<time>.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

@@ -3,8 +3,6 @@
 A directory that has this file starts only with the variable, and its drives carry no other key.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from objstore.cluster.recovery.sealed_copy import SealingSecret

@@ -1,7 +1,5 @@
 """DIR/etc/recovery.key (0600): a random key that opens the copies on this directory's drives, whatever else changes."""
 
-from __future__ import annotations
-
 import base64
 import re
 import secrets

@@ -5,8 +5,6 @@ written to a draft that is renamed to DIR/etc, so a crash leaves the old state o
 kept under another name.
 """
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable, Mapping, Sequence

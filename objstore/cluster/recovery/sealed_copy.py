@@ -9,8 +9,6 @@ damaged copy from a wrong secret. The header is authenticated with the content, 
 returns. It sets no parameter of a key derivation, so that a forged one cannot demand memory or time.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

@@ -1,7 +1,5 @@
 """What is found at the paths of drives before a start. Nothing is changed, and a hung drive only misses a deadline."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, replace

@@ -1,7 +1,5 @@
 """Changes to the addresses of the proxy and the console in an existing cluster directory."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory

@@ -1,7 +1,5 @@
 """Creation of DIR/etc/console.conf. `objstore up` writes it if the directory has a proxy, and never overwrites it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.cluster.directory import ClusterDirectory

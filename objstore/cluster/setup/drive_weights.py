@@ -4,8 +4,6 @@ Clusters that were created before drives were weighted by size keep a weight of 
 records which rule a cluster uses (cluster/state/members.py). A weight that the operator gives overrides both.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Sequence

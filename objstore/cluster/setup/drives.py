@@ -5,8 +5,6 @@ modules therefore reach the drives without symbolic links, which rsync refuses t
 cluster is changed.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The first node is the ring coordinator until another node takes over (cluster/ag
 cluster/setup/init.py, all files are written to a draft directory that is then renamed to DIR/etc.
 """
 
-from __future__ import annotations
-
 import secrets
 import shutil
 import time

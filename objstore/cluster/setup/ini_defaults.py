@@ -1,7 +1,5 @@
 """Changes keys in one section of an existing configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

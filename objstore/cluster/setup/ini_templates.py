@@ -3,8 +3,6 @@
 Paths are relative to the file (%(here)s), so that a stopped cluster can be moved.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The files are written to DIR/.init, which is renamed to DIR/etc as the last step
 complete cluster or none. An existing cluster is never overwritten.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import secrets

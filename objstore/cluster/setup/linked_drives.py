@@ -7,8 +7,6 @@ mounted, and nothing is written to the empty mount point. That holds for mount p
 alike. These clusters replicate without rsync, which does not follow links.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Sequence
 from contextlib import suppress

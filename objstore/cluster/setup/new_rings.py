@@ -1,7 +1,5 @@
 """Creation of a cluster's first builders and ring files."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field

@@ -10,8 +10,6 @@ The functions write to a draft directory, which the caller renames to DIR/etc as
 first_node.py and, for every later node, cluster/agent/join.py.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime

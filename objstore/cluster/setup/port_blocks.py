@@ -5,8 +5,6 @@ handed out in rotation, from a counter that all processes of a user share. The p
 range, so the kernel does not give them to outgoing connections while a cluster is stopped.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import secrets

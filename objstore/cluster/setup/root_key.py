@@ -1,7 +1,5 @@
 """The root key of server-side encryption, which a new cluster generates and every proxy that joins it receives."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 from collections.abc import Mapping

@@ -4,8 +4,6 @@
  "added_replicas": 0}
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What a node reports about its configuration in each distribution round. It contains no secret."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -15,8 +15,6 @@ former coordinator learns that it was replaced when it returns. Two files of the
 indicate a split brain and are refused. So is a file that lacks a removal, whatever its term.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import re

@@ -5,8 +5,6 @@ to another cluster, or names a different coordinator for the same term, so that 
 also refuses one that would undo a removal, or that changes an address, which its running servers could not follow.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from pathlib import Path

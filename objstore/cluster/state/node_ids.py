@@ -1,7 +1,5 @@
 """Which member has which storage server, according to the members file. Requests name it (wire/identity.py)."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

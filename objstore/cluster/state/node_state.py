@@ -5,8 +5,6 @@ node responds with the state of its members file and rings. Times are sent as ag
 may differ.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field, replace

@@ -7,8 +7,6 @@ record, so neither is mistaken for a manual copy. Running servers reload the fil
 A file that belongs to neither set was copied there by hand. It is reported, and replaced only by a forced push.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -16,8 +16,6 @@ replicas: The replica counts that the further steps reach, by ring name (cluster
 steps: How far the last change has come (change_steps.py).
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

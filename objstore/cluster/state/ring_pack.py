@@ -6,8 +6,6 @@ unpacked() validates everything. Names must be ring names without a directory, s
 must match, and every file must be a readable ring.
 """
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Mapping

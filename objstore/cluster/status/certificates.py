@@ -4,8 +4,6 @@ Each listener is asked with a handshake, because its files can differ from what 
 the new one is invalid, and never serves a certificate of cert_dir whose names another one has.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple

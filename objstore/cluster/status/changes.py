@@ -5,8 +5,6 @@
 The first three are null if they are unknown. A change does not affect the health by itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

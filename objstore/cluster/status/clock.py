@@ -1,7 +1,5 @@
 """The suspension after a jump of a node's clock, which its processes leave in their record (node/time_keeper.py)."""
 
-from __future__ import annotations
-
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.cluster.local.time_record import TimeRecord

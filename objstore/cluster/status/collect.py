@@ -5,8 +5,6 @@ Anything that cannot be determined before the deadline is reported as unknown. M
 probed through their servers, as requests would reach them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence

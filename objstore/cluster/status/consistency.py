@@ -4,8 +4,6 @@ Storage servers on other nodes are queried for their support of strong consisten
 that does not respond is left out here, because the health rules report it.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """The health problems that damage markers and known losses cause. This module does no I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from pathlib import Path

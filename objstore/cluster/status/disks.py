@@ -6,8 +6,6 @@
 the store has no other drive. A shared disk lowers the stated tolerance, but does not affect the health.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 

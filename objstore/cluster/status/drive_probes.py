@@ -4,8 +4,6 @@ Status sends the same PROBE (wire/probe.py) with the same deadline as a proxy's 
 depends neither on the ring coordinator nor on the agents, which may have failed together with the drives.
 """
 
-from __future__ import annotations
-
 import errno
 import random
 import socket

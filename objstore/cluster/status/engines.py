@@ -1,7 +1,5 @@
 """The part of `objstore status` that names the storage engine of each policy and shows an unfinished conversion."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -6,8 +6,6 @@ A dead or unmounted drive no longer tells them, so the node records them while t
     {"<drive>": {"mount_point": "/mnt/b", "disks": [{"device": "/dev/sdb", "model": "…", "serial": "…"}]}}
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from contextlib import suppress

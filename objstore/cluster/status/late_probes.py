@@ -7,8 +7,6 @@ without a coordinator, each run of status leaves it to the next in DIR/run/late.
     {"10.0.0.2:6200/d1": [1795238410, 1795238430]}        the first and the last probe that has timed out
 """
 
-from __future__ import annotations
-
 import json
 import os
 import threading

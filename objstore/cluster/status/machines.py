@@ -4,8 +4,6 @@ A machine is an address in the rings, so the nodes of one directory count as one
 tables, in which a moving replica depends on both of its machines.
 """
 
-from __future__ import annotations
-
 import math
 import shlex
 from collections import Counter

@@ -5,8 +5,6 @@ what a fully written object has left. The reconstructors report objects that lac
 Drives that share a disk count as one.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass

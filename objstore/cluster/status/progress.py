@@ -6,8 +6,6 @@ The monitor of each directory (admin/reports/progress_monitor.py) writes it to p
                        "left_s": 48}}, "expires": 1795238470}
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path

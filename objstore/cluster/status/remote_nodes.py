@@ -1,7 +1,5 @@
 """The state of the other nodes for `objstore status`, as this node's agent last received it from the coordinator."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 It combines the reports of the supervisor, the daemons and the drives with the resulting health.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The state of the pairing with a second site, which the node's follower leaves in DIR/run (admin/site/follower.py)."""
 
-from __future__ import annotations
-
 import json
 import time
 from typing import Any

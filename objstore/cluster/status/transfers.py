@@ -4,8 +4,6 @@ A node reports each stale drive as a problem. Only the reports of all nodes toge
 to planned work, and how much redundancy is left.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 

@@ -7,8 +7,6 @@ are. `unverified` has the drives with data that no audit has covered yet. `unkno
 not report, or run an earlier release. `is_local` is true if the report leaves out the cluster's other machines.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple

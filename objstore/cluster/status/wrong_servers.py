@@ -1,8 +1,6 @@
 """Detection of ring addresses at which the wrong server responds (http/client/peer_identity.py), for `objstore
 status`."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Collection

@@ -5,8 +5,6 @@ takes the coordinator's fingerprint from its join token. Certificates do not exp
 the members.
 """
 
-from __future__ import annotations
-
 import datetime
 import hashlib
 import hmac

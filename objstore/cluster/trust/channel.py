@@ -5,8 +5,6 @@ agent runs them in native threads and commands call them directly. Each request 
 response has a size limit.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import time

@@ -12,8 +12,6 @@ confirmed the previous one (cluster/agent/key_rotation.py). Any two of them ther
 throughout. States are ordered by (generation, phase).
 """
 
-from __future__ import annotations
-
 import json
 import re
 import secrets

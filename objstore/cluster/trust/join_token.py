@@ -9,8 +9,6 @@ address: The HOST:PORT of the coordinator's agent, for messages.
 CRC32: Distinguishes a token that was copied incorrectly from one that is refused.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hashlib

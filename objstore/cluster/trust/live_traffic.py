@@ -4,8 +4,6 @@ A key rotation passes through its phases as fast as the nodes can write their fi
 the status of both files with the one that was read last. If a file becomes unusable, the previous policy stays.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import ssl

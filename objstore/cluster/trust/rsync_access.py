@@ -6,8 +6,6 @@
 replication/rsync_login.py is the sender's side.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

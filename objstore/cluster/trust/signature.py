@@ -13,8 +13,6 @@ started is refused, because the nonces from that time are lost. During a key rot
 accepted.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

@@ -6,8 +6,6 @@ A token is durably marked as used before anything is sent in exchange, so it is 
 A few wrong secrets disable it. A command and the agent may write concurrently, so every change takes a lock.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ to issue, distribute or renew. The sessions are TLS 1.3 with ephemeral keys, so 
 decrypt recorded traffic.
 """
 
-from __future__ import annotations
-
 import datetime
 import ssl
 from functools import lru_cache

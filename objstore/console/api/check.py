@@ -4,8 +4,6 @@ The check runs as the command's own process, so it outlives a request, and the p
 started on this node.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

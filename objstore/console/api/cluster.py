@@ -1,7 +1,5 @@
 """Handlers for administrators' requests about the cluster as a whole."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The settings that operators change first, by topic, as the console's page presents them before all others."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 

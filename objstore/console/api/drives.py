@@ -3,8 +3,6 @@
 The body has the fields of a ChangeRequest. Most changes need only `action`, `node` and `drive`.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from dataclasses import asdict

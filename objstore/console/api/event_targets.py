@@ -1,7 +1,5 @@
 """Handlers for administrators' requests about the targets of events. No response contains a secret."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """The handler for the viewer of the nodes' logs, and for `objstore logs` from another host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

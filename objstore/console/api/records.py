@@ -1,7 +1,5 @@
 """The handler for administrators' traces and searches of the records of requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An administrator's request to the console's API, as its handler receives it in a native thread."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.admin.reports.moves import MoveRateEstimator

@@ -1,7 +1,5 @@
 """Handlers for administrators' requests about the cluster's settings. No response contains a secret."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

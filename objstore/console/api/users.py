@@ -4,8 +4,6 @@ A key or secret is returned only in the response that creates it. The `notes` of
 that have not received the change.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import replace

@@ -11,8 +11,6 @@ itself never redirects.
 Sources: OpenID Connect Core 1.0, section 3.1; RFC 7636; RFC 6749, sections 2.3.1 and 4.1.3.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

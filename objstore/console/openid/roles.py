@@ -1,7 +1,5 @@
 """Exchanges an ID token for a role's session, as a client of the proxy's AssumeRoleWithWebIdentity."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Mapping

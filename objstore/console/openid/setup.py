@@ -1,7 +1,5 @@
 """Builds the OpenID Connect login from the console's settings and from the issuers in the proxy's file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from objstore.cluster.local.servers import ServerFile

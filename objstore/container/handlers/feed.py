@@ -1,7 +1,5 @@
 """FEED, with which bucket replication follows the rows of a container (wire/row_feed.py)."""
 
-from __future__ import annotations
-
 from objstore.container.service import ContainerService
 from objstore.core.errors import Corrupt, NotFound
 from objstore.db.connection import read_transaction

@@ -1,7 +1,5 @@
 """PUT, POST and DELETE of a container. See doc/formats/servers.md."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.container.account_update import account_nodes, is_no_account

@@ -1,7 +1,5 @@
 """RESERVE, which begins or ends an upload's claim on a quota (wire/quota_claim.py)."""
 
-from __future__ import annotations
-
 from objstore.consistency.quota_claims import QuotaClaims
 from objstore.http.status import TOO_MANY_BACKEND_REQUESTS, HTTPStatus
 from objstore.http.wsgi.request import Request

@@ -1,7 +1,5 @@
 """HEAD and GET of a container: the headers of wire/container_info.py, and the listing."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """REPLICATE: the requests of other nodes' replicators to container databases. See doc/formats/databases.md."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from objstore.container.service import ContainerService

@@ -5,8 +5,6 @@ accepts rows too, and a live row revives the container unless its deletion is co
 caller that accepts redirects is redirected to the shard. See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Any

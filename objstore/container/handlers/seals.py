@@ -1,7 +1,5 @@
 """The operations of SHARD that fence and seal a replica (wire/seals.py). They raise NotFound or BadRequest."""
 
-from __future__ import annotations
-
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import Timestamp
 from objstore.db.connection import read_transaction

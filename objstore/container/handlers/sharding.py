@@ -1,7 +1,5 @@
 """SHARD, with which the container-sharder creates, fills and retires shards (wire/sharding.py)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """GET and PUT of shard ranges, and GET of the rows that have not reached a shard: wire/shard_range.py."""
 
-from __future__ import annotations
-
 import json
 
 from objstore.container.handlers.rows import json_list

@@ -1,7 +1,5 @@
 """The container-auditor, which runs the shared audit pass (daemon/database_auditor.py) over container databases."""
 
-from __future__ import annotations
-
 from objstore.config.settings import reads
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.database_auditor import ContainerAuditorSettings, DatabaseAuditor

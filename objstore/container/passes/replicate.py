@@ -8,8 +8,6 @@ after they are durable there.
 Rows that have arrived in a sharded container are forwarded to its shards (container/shard_upkeep.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Translates ACLs between stores. The owner and the predefined groups exist in both, and other users do not."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import parse_qsl, urlencode
 

@@ -4,8 +4,6 @@ Each attribute is a text, which is '' if it is not set. Stores leave an attribut
 the caller may not read it, so only the response of its own subresource proves that it is not set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

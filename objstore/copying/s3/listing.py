@@ -1,7 +1,5 @@
 """Lists the buckets and the versions of an S3 store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from urllib.parse import unquote_plus
 from xml.etree.ElementTree import Element

@@ -4,8 +4,6 @@ The ETag depends on the parts' contents and not on their numbers. Parts are ther
 works where the numbers have gaps or the last part is empty.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from itertools import accumulate, islice, pairwise

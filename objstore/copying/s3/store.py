@@ -1,7 +1,5 @@
 """The requests with which an OrderedTarget writes to a bucket of any S3 store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import accumulate

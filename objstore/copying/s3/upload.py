@@ -6,8 +6,6 @@ other stores, the body is read twice and the digests must agree.
 Every request has the MD5 of its body. AWS refuses an object with a lock otherwise, and each of its parts.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Callable, Mapping, Sequence

@@ -5,8 +5,6 @@ CONTAINER_segments/objstore/<SHA-256 of the key>/<time of the version>/<number>,
 Swift has no tags, which are left out, and no object lock.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Lists and deletes the versions in a container of the Swift API. All functions raise ClientError."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from itertools import takewhile

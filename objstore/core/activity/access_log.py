@@ -3,8 +3,6 @@
 The format is that of Amazon S3's server access logs. A value that this store does not know is `-`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The names of the operations of the S3 and Swift APIs, from a request's method, target and parameters."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 SERVICE, BUCKET, OBJECT = "Service", "Bucket", "Object"

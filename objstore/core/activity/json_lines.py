@@ -3,8 +3,6 @@
 Every line is ASCII and has all fields, in a fixed order.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ No field contains a secret. All names are text, and a field that does not apply 
 doc/decisions/0059-request-records.md describes where records arise and where they go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

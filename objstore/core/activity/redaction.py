@@ -3,8 +3,6 @@
 Only the values of known parameters are kept, so a parameter that a later feature adds is hidden until it is listed.
 """
 
-from __future__ import annotations
-
 import re
 
 REDACTED = "REDACTED"

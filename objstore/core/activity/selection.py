@@ -1,7 +1,5 @@
 """The conditions by which a trace or a search selects records."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass

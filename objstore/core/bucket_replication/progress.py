@@ -3,8 +3,6 @@
 A flow is the replication of one bucket to one destination.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -9,8 +9,6 @@ does not know, because the field might narrow what leaves the bucket. The author
 `"authors": {AUTHOR: [INDEX, …]}`, so that nodes of release 0.4 can still read the rules.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields, replace

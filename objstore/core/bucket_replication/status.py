@@ -1,7 +1,5 @@
 """The state of a bucket's replication, as it is shown to users."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

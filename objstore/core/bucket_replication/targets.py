@@ -1,7 +1,5 @@
 """The targets of replication: other stores, with the credentials for them. Only the operator approves an address."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -3,8 +3,6 @@
 See docs.aws.amazon.com/AmazonS3/latest/userguide/notification-content-structure.html.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, NamedTuple

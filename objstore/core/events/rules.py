@@ -4,8 +4,6 @@ The S3 API validates and stores the rules (s3/operations/notifications.py). No t
 so a target gets an event at most once.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from functools import lru_cache

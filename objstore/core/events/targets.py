@@ -1,7 +1,5 @@
 """The targets of events, which only the operator defines, and the ARNs by which rules name them."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

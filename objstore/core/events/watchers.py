@@ -5,8 +5,6 @@ a random part. Every new watcher changes it, so that no writer goes on using a l
 See doc/decisions/0036-events.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

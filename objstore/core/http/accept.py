@@ -3,8 +3,6 @@
 The parser makes one pass without regular expressions, so its time is linear for any input (CVE-2026-71190).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache

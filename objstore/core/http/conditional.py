@@ -8,8 +8,6 @@ One rule follows Swift instead of the RFC, because Swift's clients rely on it: I
 If-Match has matched.
 """
 
-from __future__ import annotations
-
 from calendar import timegm
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Inside objstore, headers are a plain dict with lower-case names. Values are WSGI
 points 0 to 255. On the wire and on disk, names are in title case, except for a few with a spelling of their own.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Converts metadata between request headers (lower case, WSGI strings) and databases (title case, decoded text)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from objstore.core.errors import BadRequest, InvalidName

@@ -8,8 +8,6 @@ A malformed header is ignored, as the RFC requires. A header with an abusive set
 The object server uses this module for files, and the proxy for the bodies that it joins.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

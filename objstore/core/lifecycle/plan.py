@@ -6,8 +6,6 @@ names every rule that is due if the tags match, and the caller reads the tags on
 Times are in ticks of core/timestamp.py.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

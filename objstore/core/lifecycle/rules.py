@@ -9,8 +9,6 @@ A rule has the fields of LifecycleRule that differ from their defaults. A reader
 does not know, because the field might narrow what the rule removes.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields

@@ -1,7 +1,5 @@
 """Chooses among the transitions that are due for one version. Times are in Unix seconds unless stated otherwise."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple

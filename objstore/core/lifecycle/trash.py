@@ -4,8 +4,6 @@ The rule leaves the history that a versioned bucket had before, and what it lose
 of the user is extended to the trash's period, and a longer one replaces the trash's rule for its prefix.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterable, Mapping, Sequence

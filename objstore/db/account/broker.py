@@ -4,8 +4,6 @@ An account database holds the account's metadata, its timestamps and one row for
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

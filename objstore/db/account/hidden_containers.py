@@ -8,8 +8,6 @@ The schema is Swift's and has no totals for hidden containers, so each process k
 A changed row gets a new ROWID, which tells the next request which ranges it has to count again.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple

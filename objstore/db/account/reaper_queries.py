@@ -5,8 +5,6 @@ handles of Database may not be used. They do not see pending rows, which the nex
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial

@@ -4,8 +4,6 @@ A trigger forbids updates of the `container` table. Rows are deleted and inserte
 replication uses as its cursor, increases with every change. Triggers maintain the counts and the replication hash.
 """
 
-from __future__ import annotations
-
 from objstore.db import sync_points
 from objstore.runtime.disk.sql import Connection
 

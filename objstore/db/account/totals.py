@@ -1,7 +1,5 @@
 """The totals of one account's database, read directly from its file for reports about the whole cluster."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 from typing import NamedTuple

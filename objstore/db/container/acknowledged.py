@@ -8,8 +8,6 @@ never reported, and reports it once more.
 The functions block. container/report_state.py has the rules for reports.
 """
 
-from __future__ import annotations
-
 from objstore.db import attributes
 
 Report = tuple[str, str, int, int]

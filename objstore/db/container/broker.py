@@ -4,8 +4,6 @@ A container database holds the container's metadata, its timestamps, its shard r
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

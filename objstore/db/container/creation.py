@@ -5,8 +5,6 @@
 It is the first of the container's records in the row journal. A database that has a file ignores it.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from objstore.core.timestamp import Timestamp

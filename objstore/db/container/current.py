@@ -11,8 +11,6 @@ the triggers as procedures. A row that is inserted into objstore_offer becomes c
 that is inserted into objstore_withdrawal is replaced by its successor if it was current.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.core.entries import HIDDEN_PARAMETER, entry_id

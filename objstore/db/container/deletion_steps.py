@@ -7,8 +7,6 @@ A server appends a record after it has checked the step's conditions, so a merge
 commute with the rows of objects, and merging them again changes nothing. Earlier releases would skip them.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from objstore.core.timestamp import Timestamp

@@ -7,8 +7,6 @@ stop at NUL, so names are taken apart as blobs. Concatenation and comparison use
 entry has an id, so that the id wins a tie.
 """
 
-from __future__ import annotations
-
 from objstore.core.entries import HIDDEN_PARAMETER
 from objstore.core.timestamp import MAX_TICKS, TICKS_PER_SECOND
 from objstore.core.version_names import AFTER_IDS, DELETED_PARAMETER, DELETED_TYPE

@@ -1,7 +1,5 @@
 """The queries behind FEED (wire/row_feed.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from objstore.core.entry_bounds import routing_name

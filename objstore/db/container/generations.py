@@ -5,8 +5,6 @@ same timestamp, so a range with an older one has left the map. Replicas exchange
 transaction, so a generation never travels without its ranges.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 

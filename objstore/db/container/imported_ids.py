@@ -4,8 +4,6 @@ A database gains the index with its first row that has such an id, and it holds 
 result without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.core.imported_ids import ID_PARAMETER

@@ -4,8 +4,6 @@ The ordinary listing of a database with entries has the current rows (current.py
 other listing has the stored rows.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from typing import NamedTuple

@@ -5,8 +5,6 @@ one to a queue, once. The queue is a container of the account .misplaced_objects
 row. The reconciler reads it and moves each object to the right policy. See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.core.object_row import ObjectRow

@@ -7,8 +7,6 @@ rule for replicas that were created with different policies. See doc/formats/dat
 A shard has no policy of its own and no record, so it always treats its rows in this way.
 """
 
-from __future__ import annotations
-
 from objstore.core.bucket_move import MOVE_HEADER, BucketMove, parse_move
 from objstore.core.names import SHARDS_PREFIX
 from objstore.db import metadata as meta

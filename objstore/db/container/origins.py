@@ -5,8 +5,6 @@ describes the ROWIDs of one file. It travels with a copy of the file, and is not
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Sequence
 from itertools import pairwise

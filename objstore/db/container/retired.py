@@ -4,8 +4,6 @@ Deleting millions of rows would take minutes and free no space. The file is ther
 id, the same tables, and only the rows that have not been forwarded. See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import closing

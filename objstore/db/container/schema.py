@@ -5,8 +5,6 @@ replication uses as its cursor, increases with every change. Triggers maintain t
 replication hash.
 """
 
-from __future__ import annotations
-
 import apsw
 
 from objstore.db import sync_points

@@ -8,8 +8,6 @@ The table describes one file, and is not replicated. It has bounds, because a sh
 one of its sources. The functions run inside a transaction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple
 

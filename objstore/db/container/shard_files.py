@@ -1,7 +1,5 @@
 """Builds the databases of new shards: empty ones, and files with the rows of a source. The functions block."""
 
-from __future__ import annotations
-
 import json
 import uuid
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ For each part of a range, the newer timestamp wins. Of two states with the same 
 generations.py has the further rules for a table that objstore's sharder manages.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Finds the names at which a container can be split, in reads so short that its clients do not wait."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from objstore.db.database import Database

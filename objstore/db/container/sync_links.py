@@ -11,8 +11,6 @@ Links are relative, so they stay valid if the drive is mounted elsewhere. See do
 The directory moving_containers has the same kind of links to the containers that are being moved to another policy.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterator

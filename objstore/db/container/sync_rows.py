@@ -9,8 +9,6 @@ the same database file. See doc/formats/databases.md and doc/formats/servers.md.
 to container synchronization".
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -10,8 +10,6 @@ The rows are authoritative for all that is derived from them. recount() derives 
 hash confirms the rows, reindex() also creates the indexes, views and triggers again.
 """
 
-from __future__ import annotations
-
 import os
 import time
 import uuid

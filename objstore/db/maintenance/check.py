@@ -5,8 +5,6 @@ every path is wrong and every lookup misses, so a server would serve an empty cl
 everything.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

@@ -3,8 +3,6 @@
 The index has a second copy of each row's name and deletion flag. The functions run inside a transaction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

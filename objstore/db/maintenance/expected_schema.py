@@ -5,8 +5,6 @@ SQL behind is as small as one character. A definition therefore counts as damage
 almost the expected one. A damaged trigger of another wording shows in the hash and the counts after the next write.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Mapping
 from contextlib import closing

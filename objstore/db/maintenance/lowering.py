@@ -3,8 +3,6 @@
 The functions run on the event loop, are idempotent, and raise the errors of Database.write() or OSError.
 """
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress

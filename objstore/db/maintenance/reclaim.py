@@ -10,8 +10,6 @@ and is only read if there is nothing to remove. The next run continues the work 
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, NamedTuple

@@ -3,8 +3,6 @@
 The functions run on the event loop, and raise the errors of Database.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 import apsw

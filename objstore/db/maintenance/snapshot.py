@@ -5,8 +5,6 @@ the pending file are counted but not applied, so the figures are those of the da
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass

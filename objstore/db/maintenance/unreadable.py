@@ -3,8 +3,6 @@
 The functions block. They get the wall-clock time, so that the auditor may be restarted between its attempts.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from objstore.db import attributes

@@ -7,8 +7,6 @@ A busy database would never get its checksums in that way. Unless it is very lar
 lock, during which rows are still appended to the pending file.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import ExitStack, closing

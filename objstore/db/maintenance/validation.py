@@ -4,8 +4,6 @@ Each function returns the first problem or "", runs inside a transaction, and ma
 rejected only if no release of objstore or Swift stores it, because a false alarm would hit all replicas at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

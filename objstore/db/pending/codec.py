@@ -4,8 +4,6 @@ A record is ":" and the base64 text of a pickled tuple, as in Swift. That text n
 finds the next record after any damage, and no object's name can imitate a record.
 """
 
-from __future__ import annotations
-
 import base64
 import pickletools
 import re

@@ -11,8 +11,6 @@ None of these is an acknowledged row that the database lacks. Anything else that
 doc/formats/databases.md lists the cases that this rule gets wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass

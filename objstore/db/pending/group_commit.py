@@ -9,8 +9,6 @@ If a leader is killed, the next caller in the queue writes its group. Rows may t
 harmless.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -14,8 +14,6 @@ all others.
 The functions block, and raise OSError or LockTimeout.
 """
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

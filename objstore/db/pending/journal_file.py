@@ -7,8 +7,6 @@ A frame is acknowledged only when both copies are durable, and it counts if eith
 either interrupted or is lost. An interrupted write has left a sector of prepared space in at least one copy.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Iterable, Sequence

@@ -19,8 +19,6 @@ truncated was never acknowledged, and is skipped. Before step 2, other unreadabl
 a damage marker (db/lost_rows.py).
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

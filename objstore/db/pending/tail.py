@@ -5,8 +5,6 @@ their paths refer to. If the directory was quarantined or created again, this is
 and the tail is reopened. An open descriptor keeps its inode allocated, so equal inode numbers mean the same file.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 

@@ -4,8 +4,6 @@ New records go to the drive's row journal with stored_format = 6, and to the dat
 are read in every format, because either may still have records after a change of the format.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from objstore.db.location import Location

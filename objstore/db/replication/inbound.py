@@ -4,8 +4,6 @@ The functions run inside a transaction (Database.write), or on a file that no ot
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import os
 import time
 import uuid

@@ -4,8 +4,6 @@ This is the counterpart of inbound.py, which merges that data. All functions run
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ The result depends only on the state of the two replicas, so both sides reach th
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

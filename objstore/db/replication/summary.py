@@ -10,8 +10,6 @@ can keep a write and lose its modification time.
 The functions block, and run in native threads.
 """
 
-from __future__ import annotations
-
 import os
 import time
 import zlib

@@ -4,8 +4,6 @@ All validation happens here, so an accepted row can be merged without an error. 
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import itemgetter
 from typing import Any

@@ -1,7 +1,5 @@
 """Decompresses an archive while other requests go on. A kilobyte can expand to gigabytes without any wait."""
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol

@@ -11,8 +11,6 @@ Extended attributes become object headers:
 If both forms are present, SCHILY takes precedence. Source: pax(1).
 """
 
-from __future__ import annotations
-
 import io
 import re
 import tarfile

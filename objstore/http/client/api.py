@@ -4,8 +4,6 @@ request() performs a whole exchange in one call. Callers that stream a body or s
 connection.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.http.client.connection import PeerConnection

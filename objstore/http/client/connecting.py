@@ -1,7 +1,5 @@
 """Opens TCP connections to peers, by address or by name."""
 
-from __future__ import annotations
-
 import _socket
 import errno
 import os

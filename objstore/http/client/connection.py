@@ -6,8 +6,6 @@ green thread can feed many peers with green.wait_any, and wait for the first of 
 only header that is added to a request is the pool's cluster identity (http/client/peer_identity.py).
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

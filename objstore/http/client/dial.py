@@ -4,8 +4,6 @@ A connection pool dials with a Route. The external client creates one for http a
 cluster need only http/client/connecting.py.
 """
 
-from __future__ import annotations
-
 import ssl
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """The errors of an exchange with a peer."""
 
-from __future__ import annotations
-
 
 class PeerError(Exception):
     """An exchange with a peer failed. Messages name the peer."""

@@ -7,8 +7,6 @@ returned and never followed. Every wait has a deadline, and every buffered respo
 A failure raises a ServiceError that names the method and the URL, but never the URL's query.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -5,8 +5,6 @@ and is sent when the caller, polling for the response, finds the server's proof.
 request therefore overlap, and a frozen server fails at the caller's own deadline, as on any other connection.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 

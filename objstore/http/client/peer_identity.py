@@ -8,8 +8,6 @@ The probe runs before the first request. If it times out, the request is sent an
 response arrives; a frozen server therefore does not delay requests to the other replicas for long.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

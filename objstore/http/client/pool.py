@@ -1,7 +1,5 @@
 """A pool of idle connections to peers. Each is kept until it is reused, closed by the peer, or idle for too long."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

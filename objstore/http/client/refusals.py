@@ -4,8 +4,6 @@ To the code that sent the request, such a peer looks like one that is down, whic
 count keep a refusal from going unnoticed: a daemon's pass fails if the count has risen (daemon/runner.py).
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from time import monotonic

@@ -7,8 +7,6 @@ Batches therefore grow with the load, and a record that finds no round in progre
 A slow drive must not set the pace, so a round ends without its slow batches, and later rounds do not wait for them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Protocol
 

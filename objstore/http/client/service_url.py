@@ -1,7 +1,5 @@
 """Strict parsing of the URLs of services outside the cluster, so that a request goes exactly where it was meant to."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from urllib.parse import urlsplit

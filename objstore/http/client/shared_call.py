@@ -1,7 +1,5 @@
 """The common part of calls that share an upgraded connection, but look like a PeerConnection to their caller."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.http.client.connection import ResponseSource

@@ -5,8 +5,6 @@ HTTP if the connection breaks before the response. After a server has left a req
 gets no further requests, because after a network partition the kernel's retransmissions could stall it for minutes.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial

@@ -1,7 +1,5 @@
 """Upgraded connections (RFC 9110, 7.8), of which a pool has at most one to each server and all callers share it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -6,8 +6,6 @@ waiting records leave, in one frame for each server.
 A write uses HTTP if it is the first to need the channel, if the server lacks the protocol, or if its lane is stalled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any

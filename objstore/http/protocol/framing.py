@@ -6,8 +6,6 @@ its own buffer, or splice them, and then calls skip(). The end of a chunked body
 never guessed.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

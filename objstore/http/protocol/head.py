@@ -13,8 +13,6 @@ Bytes from 0x80 up are accepted in names, values and targets, because Swift's cl
 latin-1, so its code points are the bytes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

@@ -10,8 +10,6 @@ responds with another status, and the client continues with HTTP:
 After the upgrade the client may pipeline any number of requests, and the server responds to them in order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 LINE_BYTES_AT_MOST = 16384

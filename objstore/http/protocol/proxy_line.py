@@ -6,8 +6,6 @@ and has at most 107 bytes.
 Source: https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt, section 2.1.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 

@@ -5,8 +5,6 @@ client to close. Its Watch wakes it, and the server assigns it a worker for as l
 deadline, counted from its first byte.
 """
 
-from __future__ import annotations
-
 import itertools
 from typing import Protocol
 

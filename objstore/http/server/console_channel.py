@@ -7,8 +7,6 @@ simply trust loopback connections, because any local process, or a gateway that 
 address that policies and login throttling see.
 """
 
-from __future__ import annotations
-
 import hmac
 import secrets
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ body of unknown length is chunked (HTTP/1.1) or ended by closing (HTTP/1.0). Res
 body. The application's iterable is always closed, and an incomplete body closes the connection.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Iterator

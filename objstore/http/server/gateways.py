@@ -9,8 +9,6 @@ Each gateway appends the address of its peer, and everything to the left of that
 from the right, and the first address that is not a trusted gateway is the client.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from functools import lru_cache

@@ -6,8 +6,6 @@ or the mode under which it was admitted. Such a connection is closed without a r
 repeat the request on a new one.
 """
 
-from __future__ import annotations
-
 import hmac
 import logging
 import math

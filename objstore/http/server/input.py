@@ -1,7 +1,5 @@
 """The server's environ["wsgi.input"], which implements RequestBody (http/body.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import cast
 

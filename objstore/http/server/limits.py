@@ -1,7 +1,5 @@
 """Limits on the time and memory that clients may cost the HTTP server."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from objstore.http.protocol.framing import FramingLimits

@@ -5,8 +5,6 @@ server accepts one connection per iteration of the hub, and defers to processes 
 evicts the connection that has waited longest for a head. If all connections are busy, it pauses accepting.
 """
 
-from __future__ import annotations
-
 import _socket
 import logging
 import os

@@ -5,8 +5,6 @@ indefinitely. Only time spent waiting for the client counts, and not time in whi
 stream's own timeouts enforce the limit, so no watchdog is needed.
 """
 
-from __future__ import annotations
-
 from objstore.http.transport.stream import RequestStream
 from objstore.runtime.green import TimedOut, monotonic
 

@@ -4,8 +4,6 @@ The response head is held back until the first bytes of the body, so that both l
 its Content-Length, and a shortfall is known at the end.
 """
 
-from __future__ import annotations
-
 from objstore.core.errors import ClientDisconnected, ClientTooSlow
 from objstore.http.transport.stream import MORE, Stream
 from objstore.runtime.green import TimedOut, monotonic

@@ -5,8 +5,6 @@ processed. That is easy for a client to arrange, for example with chunks of one 
 receives it through this stream, so each of them yields regularly without any code of its own.
 """
 
-from __future__ import annotations
-
 from objstore.http.transport.stream import RequestStream
 from objstore.runtime.concurrency.time_slice import TimeSlice
 

@@ -12,8 +12,6 @@ workers' numbers as of their last count. A row has this layout:
     finally:                  the monotonic time of the gauges, the gauges
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence

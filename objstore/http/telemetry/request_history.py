@@ -11,8 +11,6 @@ All numbers are little-endian doubles. NUMBERS stands for the fields of Minute:
     1440 times:        minute since 1970       | NUMBERS of that minute              at the index minute % 1440
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """Reads one message body from a stream. A decoder identifies the body's bytes, and this module delivers them."""
 
-from __future__ import annotations
-
 from collections import deque
 from io import BytesIO
 

@@ -1,7 +1,5 @@
 """A pool of kernel pipes for splice. Creating a pipe costs two descriptors and the pages of its buffer."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Sends messages on a stream that many green threads share, without ever making one of them wait."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.http.transport.stream import PlainStream, Stream

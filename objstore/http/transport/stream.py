@@ -5,8 +5,6 @@ libraries (green.patch_sockets), and would then wait in its own, more expensive 
 is gone, or TimedOut. timeout_s limits each single wait for progress and is used only if a wait is needed.
 """
 
-from __future__ import annotations
-
 import _socket
 import os
 import struct

@@ -5,8 +5,6 @@ handshake before it sends anything. sendfile and splice fall back to reading and
 encrypted.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import ssl

@@ -1,7 +1,5 @@
 """The source of the traffic policy (core/traffic.py) for the client and the server of the HTTP layer."""
 
-from __future__ import annotations
-
 import ssl
 from typing import Protocol
 

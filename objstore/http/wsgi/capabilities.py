@@ -4,8 +4,6 @@ There is one registry per process. It is filled while the pipeline is built, bef
 afterwards.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterable
 from typing import Any

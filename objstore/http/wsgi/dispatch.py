@@ -3,8 +3,6 @@
 The account, container and object servers are each a table of handlers in a BackendApp. See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack

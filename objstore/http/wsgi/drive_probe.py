@@ -3,8 +3,6 @@
 It writes nothing, so frequent readiness checks neither wear a drive nor keep it spinning.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Sequence

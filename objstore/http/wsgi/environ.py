@@ -4,8 +4,6 @@ Middleware never imports the proxy. It uses the service protocols that are defin
 the type and meaning of its value. A key that concerns only one feature may be defined in that feature's module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum

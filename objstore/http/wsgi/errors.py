@@ -1,7 +1,5 @@
 """The table that maps domain errors to HTTP responses. The servers and the proxy apply it to every handler's errors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core import errors

@@ -1,7 +1,5 @@
 """The service through which filters, daemons and commands reach the queues of events (wire/event_queue.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

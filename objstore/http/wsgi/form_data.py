@@ -3,8 +3,6 @@
 It buffers at most one piece of the body. The underlying parser's own limits apply to the headers of a part.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from multipart import MultipartError, MultipartSegment, PushMultipartParser, parse_options_header

@@ -6,8 +6,6 @@ A write that fails for lack of space is an ordinary failure (503) for the code t
 reached some replicas. The quorum notes the cause here, and the response to the request becomes 507, in both APIs.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 
 from objstore.core.http.headers import environ_key

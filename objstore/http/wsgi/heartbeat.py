@@ -4,8 +4,6 @@ The spaces keep gateways and clients from timing out. The real status of the wor
 manifests with ?heartbeat=on use this, as do bulk operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from objstore.runtime import green

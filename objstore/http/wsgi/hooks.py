@@ -3,8 +3,6 @@
 They are defined here because Request and Response are themselves built on the environ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Protocol

@@ -5,8 +5,6 @@ headers reach the proxy. Requests use the replication network. A filter inside a
 instead.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -7,8 +7,6 @@ because the subrequests of bulk operations and forms pass that filter too. Listi
 A replica must keep its name, so replication and container sync refuse such a key instead.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

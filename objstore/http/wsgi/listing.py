@@ -4,8 +4,6 @@ The account and container servers share this module. A parameter that is not UTF
 412, and an unsupported media type 406.
 """
 
-from __future__ import annotations
-
 from objstore.core.errors import BadRequest, DomainError
 from objstore.core.http.headers import is_true
 from objstore.core.imported_ids import ID_PARAMETER

@@ -5,8 +5,6 @@ all other work on a page. A caller that wants rows sets environ.ACCEPTS_ROWS and
 To any other reader, that body is JSON.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

@@ -4,8 +4,6 @@ The import is lazy, because the supervisor imports both applications before it f
 load WebOb into every proxy and storage server. See decision 9 in doc/decisions/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 lazy from webob import Request as Request

@@ -3,8 +3,6 @@
 The code between a failed read and the response treats that read like any other that no quorum has served.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 
 from objstore.core.errors import Damaged

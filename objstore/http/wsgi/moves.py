@@ -1,7 +1,5 @@
 """The service through which daemons move a container or an object to another policy (proxy/mover/service.py)."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import NamedTuple, Protocol
 

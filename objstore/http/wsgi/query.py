@@ -4,8 +4,6 @@ Request.query decodes the names of parameters, so `version%2Did` is `version-id`
 string themselves would disagree with it, and with authorization. They use these functions instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from urllib.parse import unquote_plus
 

@@ -1,7 +1,5 @@
 """The Readiness service, which the proxy offers to the healthcheck and metrics filters through the WSGI environ."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """The service through which filters, daemons and commands read and change the targets of replication."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Protocol
 

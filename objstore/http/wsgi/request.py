@@ -4,8 +4,6 @@ Creating and using WebOb's Request costs about 50 µs, and this one costs 1 µs.
 same environ in WebOb if its parsers are useful to them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from urllib.parse import parse_qsl

@@ -4,8 +4,6 @@ A subrequest has a copy of the environ, so its entries are lost when it ends. Al
 store raw values, because most notes are never read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 Header names may be in any case and are sent in title case. Content-Length is added for a body of bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from html import escape
 

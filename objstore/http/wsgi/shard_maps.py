@@ -1,7 +1,5 @@
 """The service through which the container-sharder reaches the registers of its maps (proxy/shards/registers.py)."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 SHARD_MAPS = "objstore.shard_maps"

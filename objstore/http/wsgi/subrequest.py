@@ -5,8 +5,6 @@ headers, mainly those that identify the client, and the filter adds what it need
 so that the access log can distinguish a subrequest from a client's request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any

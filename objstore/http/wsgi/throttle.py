@@ -1,7 +1,5 @@
 """The interface through which authentication and authorization apply rate limits (middleware/limits/throttle/)."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from objstore.http.wsgi.environ import Environ

@@ -1,7 +1,5 @@
 """The part of the state of bucket replication that a write needs (object_layer/versions/replicated.py)."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from objstore.core.timestamp import Timestamp

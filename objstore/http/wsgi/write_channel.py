@@ -6,8 +6,6 @@ queue, and then whatever has arrived meanwhile. A slow lane therefore delays no 
 The results of a frame's lanes return in one frame, unless some take GATHER_S longer than the first.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any

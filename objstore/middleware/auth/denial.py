@@ -6,8 +6,6 @@ A pipeline may contain auth filters for different reseller prefixes. Each filter
 prefixes. Requests for unclaimed accounts are denied explicitly, because a request without AUTHORIZE would be allowed.
 """
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from objstore.http.status import HTTPStatus

@@ -9,8 +9,6 @@ header are detected here. For other gateways, use the PROXY protocol (require_pr
 filters out of the pipeline.
 """
 
-from __future__ import annotations
-
 from objstore.core.addresses import is_loopback
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RESELLER, Environ

@@ -6,8 +6,6 @@ user permissions (tempauth/access.py, keystone/access.py). The rest of the decis
 Source: docs.openstack.org/swift/latest/overview_auth.html.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from objstore.authz.check import container_acl

@@ -11,8 +11,6 @@ too many deletions fail.
 Source: Swift API guide, "Bulk delete".
 """
 
-from __future__ import annotations
-
 from codecs import BOM_UTF8
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -12,8 +12,6 @@ in tar.
 Source: Swift API guide, "Extract archive".
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -6,8 +6,6 @@ result is in the report at the end of the body.
 Source: Swift API guide, "Bulk operations".
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

@@ -6,8 +6,6 @@
 This module does no I/O. Source: Swift API guide, "Bulk operations".
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from xml.sax.saxutils import escape

@@ -1,7 +1,5 @@
 """A subrequest of a bulk operation, whose outcome is always reduced to a status for the report."""
 
-from __future__ import annotations
-
 import logging
 
 from objstore.http.status import HTTPStatus

@@ -6,8 +6,6 @@ Source: docs.openstack.org/api-ref/identity/v3 "Password authentication with sco
 docs.openstack.org/barbican/latest/api/reference/secrets.html "GET /v1/secrets/{uuid}/payload".
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ An encrypted body cannot be spliced from socket to socket. It still arrives in p
 decrypted in one buffer per request and sent from there.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping

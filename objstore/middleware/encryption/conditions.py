@@ -7,8 +7,6 @@ compared by its ETag. If-Range accepts only one tag, so the filter evaluates it 
 See doc/formats/encryption.md. Source: tests/vectors/wire/footers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.core.errors import BadRequest

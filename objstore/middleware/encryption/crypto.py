@@ -4,8 +4,6 @@ The functions are pure, except that new keys and IVs are random. The rest of obj
 Every plaintext has its own IV, so a key stream is never reused. See doc/formats/encryption.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import secrets

@@ -8,8 +8,6 @@ it follows `; swift_meta=`. Invalid metadata raises DecryptionError, so that cip
 This module does no I/O. See doc/formats/encryption.md.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 from dataclasses import dataclass

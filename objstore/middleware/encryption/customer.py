@@ -7,8 +7,6 @@ Versioning has to copy an object when no client has supplied its key. Such a GET
 SEALED_BODY tells the following PUT how to store it under the new name. Only replication sends it elsewhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ Ciphertext is never returned as if it were plaintext: data that cannot be decryp
 the ETag reveals a wrong key before any of the body is decrypted.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 from collections.abc import Callable, Iterable

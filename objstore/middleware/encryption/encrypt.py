@@ -11,8 +11,6 @@ of the body are passed to the proxy as UploadFooters.
 Source: tests/vectors/wire/footers.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Mapping
 

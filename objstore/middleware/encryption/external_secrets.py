@@ -8,8 +8,6 @@ The keys are fetched once, when a worker starts. Requests never wait for the key
 unavailable. A worker that finds it unavailable is started again by the supervisor until it has the keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ClassVar

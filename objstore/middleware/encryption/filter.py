@@ -7,8 +7,6 @@ A write is encrypted if the request or its bucket asks for that (selection.py), 
 write that asks for encryption is either encrypted or refused. All other requests and responses pass unchanged.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The names of the headers that encryption uses, in their request (environ) and response forms."""
 
-from __future__ import annotations
-
 from objstore.core.http.headers import BODY_CHECKSUM, environ_key, title
 from objstore.wire.container_update import ROW_ETAG
 

@@ -5,8 +5,6 @@ permanently. To rotate, add a secret and make it active. Never remove a secret w
 (doc/operations/encryption.md).
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

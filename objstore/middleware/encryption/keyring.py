@@ -10,8 +10,6 @@ Version 1 has a bug that readers must reproduce: if the object name starts with 
 path. See doc/formats/encryption.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

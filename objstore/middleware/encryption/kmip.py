@@ -6,8 +6,6 @@ certificate from the same authority could supply keys.
 Source: OASIS KMIP 1.4, sections 4.11 (Get), 6 (messages) and 9.1.3 (tags).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from objstore.core.errors import DomainError

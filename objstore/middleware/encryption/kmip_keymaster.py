@@ -1,7 +1,5 @@
 """The kmip_keymaster filter, which fetches root secrets from a KMIP key manager such as a hardware security module."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The kms_keymaster filter, which fetches root secrets from Barbican, OpenStack's key manager, as a Keystone user."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 See doc/formats/databases.md and doc/formats/encryption.md.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Keeps user metadata encrypted when a write replaces or moves it without asking for encryption."""
 
-from __future__ import annotations
-
 from objstore.core.encryption import ENCRYPTION, SSE_S3, ObjectEncryption
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of

@@ -8,8 +8,6 @@ any position. This module does no I/O.
 Source: RFC 9110, section 14.6.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

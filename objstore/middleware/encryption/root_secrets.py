@@ -9,8 +9,6 @@ One secret may have no id, and any number may have an id. The secrets can be kep
 doc/formats/encryption.md.
 """
 
-from __future__ import annotations
-
 import stat
 from base64 import b64decode
 from collections.abc import Mapping

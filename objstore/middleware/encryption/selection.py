@@ -1,7 +1,5 @@
 """Selects the encryption of a write: that of its request, or else its bucket's default."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.authz.operation import S3Request

@@ -6,8 +6,6 @@ The value of a structure is a sequence of items. Only the types that are needed 
 other types in a response are skipped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

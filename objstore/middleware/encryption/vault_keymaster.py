@@ -11,8 +11,6 @@ verified TLS, or to the host that already receives it without TLS.
 Sources: developer.hashicorp.com/vault/api-docs/secret/transit "Decrypt data", and /vault/docs/concepts/ha.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64decode

@@ -14,8 +14,6 @@ The account's counts lack the latest uploads, so they decide only if there is al
 the earlier claims, and one recount after their start then takes the place of those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The usage of an account as its containers have it now. The account's own counts follow them with a delay."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import partial

@@ -9,8 +9,6 @@ While the server runs, the rates are reloaded from backend-ratelimit.conf next t
 doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Iterable, Mapping

@@ -8,8 +8,6 @@ of unknown length is aborted once it exceeds the remaining quota (quota_body.py)
 usage. No quota refuses what the paired site has already accepted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial

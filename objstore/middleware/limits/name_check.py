@@ -3,8 +3,6 @@
 The rules apply to the whole decoded path. Reads and deletes of existing names are never refused.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Both quota filters install it as `wsgi.input`. The reader discards the data rece
 interrupted body.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.core.quota import EXCEEDED, QuotaExceeded

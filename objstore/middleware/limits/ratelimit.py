@@ -14,8 +14,6 @@ separately.
 Source: Swift admin guide, "Rate limiting".
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass

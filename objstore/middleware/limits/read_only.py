@@ -5,8 +5,6 @@
 The container's flag takes precedence over the account's, and the account's over the cluster's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from urllib.parse import unquote

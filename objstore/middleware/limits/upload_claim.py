@@ -5,8 +5,6 @@ therefore among the claims, in the usage, or briefly in both. An upload that onl
 refused, but waits for their outcome.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import NamedTuple

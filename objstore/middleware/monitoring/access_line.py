@@ -5,8 +5,6 @@ Every field is percent-encoded, so that no value can forge a line with a space o
 .us and .ns.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

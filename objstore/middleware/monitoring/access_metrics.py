@@ -11,8 +11,6 @@ clients cannot create metric names.
 Source: https://docs.openstack.org/swift/latest/metrics/proxy_server.html
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from objstore.core.errors import InvalidName

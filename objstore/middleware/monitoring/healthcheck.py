@@ -5,8 +5,6 @@ default. A proxy also serves liveness and readiness, under its own paths and und
 and do not name a cause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 

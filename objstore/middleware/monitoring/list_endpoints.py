@@ -11,8 +11,6 @@ Server addresses are confidential, so only local clients and reseller administra
 Source: Swift's documentation of the middleware.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Mapping

@@ -9,8 +9,6 @@ The filter precedes the auth filters, some of which reject every request without
 the user of a token, it sends a subrequest through them.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass

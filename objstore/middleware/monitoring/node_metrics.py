@@ -8,8 +8,6 @@ small files, the free space and the audit records of each drive, and the start o
 changed.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -9,8 +9,6 @@ This is the only place where client requests are measured: for Prometheus (http/
 StatsD if it is configured (access_metrics.py), and for the consumers of request records (activity/feed.py).
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Iterable, Iterator

@@ -5,8 +5,6 @@ the recon cache (daemon/recon.py). Everything else is collected on request, in a
 can stall a stat(). An unknown path returns 404. See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

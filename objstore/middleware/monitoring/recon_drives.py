@@ -1,7 +1,5 @@
 """The read-only drive reports of recon: which drives are mounted, how full they are, and what their audits found."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections import Counter

@@ -10,8 +10,6 @@
 Source: https://docs.openstack.org/swift/latest/metrics/object_server.html and the pages for the other servers.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The construction of a StatsD sender from settings, for filters and for the code that assembles servers."""
 
-from __future__ import annotations
-
 import logging
 
 from objstore.config.statsd import StatsdSettings

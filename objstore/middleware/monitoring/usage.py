@@ -5,8 +5,6 @@ few seconds. A client cannot make names: a user's name has been authenticated, a
 successful request.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Iterator, Sequence

@@ -9,8 +9,6 @@ stays enabled afterwards. The `pstats` format is a file for Python's pstats modu
 Only local clients and reseller administrators are served. runtime/telemetry/profiler.py describes the sampling.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -6,8 +6,6 @@ are subrequests and are authorized separately: the read by the source's rules, a
 Conditions and Range apply to the source. Metadata that the client sends overrides the source's metadata.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any

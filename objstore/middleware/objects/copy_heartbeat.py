@@ -4,8 +4,6 @@ The response starts immediately with 202, continues with a space at intervals wh
 report in JSON or plain text. The actual status is the report's `Response Status`.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable

@@ -14,8 +14,6 @@ If the listing is longer than one page, the segments are streamed as they are li
 unknown, and Range is ignored.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@
 Swift clients expect unquoted ETags, so quoting is off unless the container, the account or the cluster enables it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any

@@ -6,8 +6,6 @@ way must also be allowed to read the target now. The segments that a dynamic man
 such check, so the removal of a user leaves that user's large objects readable. See doc/formats/grants.md.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

@@ -15,8 +15,6 @@ An owner of the target's account gets no limits, unless identity or session poli
 writer of a symlink or a dynamic manifest is stored as its author (reference_authors.py).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

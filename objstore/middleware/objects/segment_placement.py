@@ -5,8 +5,6 @@ snapshots therefore refuses segments elsewhere, and a dynamic manifest whose pre
 other manifest whose segments are not named after it marks its bucket, which the guard must then search completely.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.core.info import ContainerInfo

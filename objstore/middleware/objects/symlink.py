@@ -13,8 +13,6 @@ A link that versioning created does not count towards the limit on chained links
 may follow it into the versions container of the same container.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from urllib.parse import unquote

@@ -8,8 +8,6 @@ Clusters that share no realm send the container's key itself, in X-Container-Syn
 hosts in allowed_sync_hosts, which is empty by default. See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

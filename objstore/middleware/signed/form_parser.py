@@ -4,8 +4,6 @@ The formpost protocol requires the fields to precede the first file, and ignores
 parts, and a field may have FIELD_BYTES bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -12,8 +12,6 @@ redirected, because its redirect URL was not chosen by a trusted party.
 Source: Swift API guide, "Form POST middleware".
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass

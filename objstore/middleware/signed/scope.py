@@ -5,8 +5,6 @@ it are confined to the same account or container. Both also need the present rig
 (authz/link_keys.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from urllib.parse import unquote

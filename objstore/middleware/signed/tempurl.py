@@ -17,8 +17,6 @@ symlinks and copies are refused (CVE-2015-5223, CVE-2026-71191).
 Source: Swift API guide, "Temporary URL middleware".
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterable

@@ -7,8 +7,6 @@ r"""Pure functions for the parameters, the signed message and the download file 
 A HEAD request may also use a URL that was signed for GET, PUT or POST.
 """
 
-from __future__ import annotations
-
 import calendar
 import ipaddress
 import time

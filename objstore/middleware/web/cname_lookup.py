@@ -9,8 +9,6 @@ refused. Negative results are cached briefly, because any client can send any Ho
 Source: Swift's documentation of the middleware.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import logging
 import re

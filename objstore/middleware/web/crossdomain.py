@@ -1,7 +1,5 @@
 """The crossdomain filter, which serves /crossdomain.xml. It tells Flash and similar clients which sites have access."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 

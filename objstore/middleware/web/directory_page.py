@@ -4,8 +4,6 @@ All text from names and metadata is escaped. Links to objects start with ./ so t
 (javascript:…). The stylesheet link gets the same prefix if its name could.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

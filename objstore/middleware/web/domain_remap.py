@@ -10,8 +10,6 @@ caf%C3%A9.auth-acct.
 Source: Swift admin guide, "Domain remap".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

@@ -14,8 +14,6 @@ An error page is served whatever the name in the request, so the client that cho
 Source: Swift API guide, "Static web".
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable

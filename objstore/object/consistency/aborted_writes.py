@@ -9,8 +9,6 @@ The abort and the push each write their own note before they check the other's. 
 them sees the conflict.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

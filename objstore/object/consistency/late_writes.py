@@ -10,8 +10,6 @@ yet, and its row may not be on a majority. The server therefore sends that row f
 (proxy/consistency/row_quorum.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ A note has to last only as long as a request. It is lost when another note takes
 A rebuild can note thousands of writes a second, so its notes do not take the slot of a note about a more recent write.
 """
 
-from __future__ import annotations
-
 import hashlib
 import mmap
 import time

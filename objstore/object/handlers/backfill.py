@@ -1,8 +1,6 @@
 """The handler of backfill requests, in which a stale replica requests all data of some partitions
 (wire/consistency/backfill.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -4,8 +4,6 @@ Most of the cost of a HEAD or a DELETE is the HTTP request around it. The items 
 for the drive, which syncs several files as fast as one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from urllib.parse import unquote_to_bytes
 

@@ -6,8 +6,6 @@ verified in full before it starts. In a larger one, each object is verified just
 then quarantined, and the response ends there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial

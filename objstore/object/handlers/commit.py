@@ -4,8 +4,6 @@ The second phase of a PUT is the same commit. The rows of a version are sent onl
 merely prepared may never become the object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

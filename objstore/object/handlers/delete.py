@@ -4,8 +4,6 @@ It does so even if the object is unknown here, because the replica that this dri
 doc/formats/servers.md. Source: tests/vectors/wire.
 """
 
-from __future__ import annotations
-
 from objstore.core.errors import Conflict, Damaged, KeyPromised
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.names import BackendPath

@@ -6,8 +6,6 @@ removed only through async_pending, and only by the replicas that the proxy has 
 queue the same removal three times.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.errors import BadRequest

@@ -4,8 +4,6 @@ With X-Backend-Data-Timestamp, it pushes that version in the state that it has h
 the committed version, with its last POST.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from functools import partial

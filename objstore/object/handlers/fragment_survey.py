@@ -1,7 +1,5 @@
 """The handler of the REPLICATE requests with which reconstructors survey this drive (wire/replication/fragments.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.errors import BadRequest

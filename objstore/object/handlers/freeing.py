@@ -1,7 +1,5 @@
 """Removes the files of deleted objects shortly after their batch (storage/packed/superseded.py)."""
 
-from __future__ import annotations
-
 from typing import Protocol, runtime_checkable
 
 from objstore.core.errors import DomainError

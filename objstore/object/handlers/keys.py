@@ -1,7 +1,5 @@
 """The response with a page of the entries of a key (wire/entries.py)."""
 
-from __future__ import annotations
-
 from functools import partial
 from http import HTTPStatus
 

@@ -5,8 +5,6 @@ usually from a replicator, may carry a newer content type with older metadata, o
 doc/formats/objects.md and doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

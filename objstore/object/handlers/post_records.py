@@ -4,8 +4,6 @@ The metadata of a packed object shares the sync of the batch. That of an object 
 of its own. Such POSTs run after the batch and side by side, so that they share the file system's journal commits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

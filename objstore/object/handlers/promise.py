@@ -1,7 +1,5 @@
 """The PROMISE handler, which keeps earlier writes from overtaking a conditional write (wire/consistency/promise.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import cast
 

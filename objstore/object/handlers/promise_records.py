@@ -3,8 +3,6 @@
 The server responds to a refusal instead of declining the record, because competing writers make refusals ordinary.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from objstore.core.entries import BODY_OF

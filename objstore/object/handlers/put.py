@@ -10,8 +10,6 @@ and the proxy gives the upload a new timestamp.
 See doc/formats/servers.md. Source: tests/vectors/wire.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ The server computes the body's MD5, unless the sender is an objstore proxy that 
 A fragment archive with a CRC32C needs no ETag. The server computes one only for Swift's layout, because Swift needs it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import NamedTuple

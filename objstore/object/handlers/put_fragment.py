@@ -4,8 +4,6 @@ The fragment is prepared first, and committed when the second phase arrives (com
 in its final state. Rows are sent only for a committed version. See doc/formats/fragments.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.errors import Conflict

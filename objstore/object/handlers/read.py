@@ -3,8 +3,6 @@
 See doc/formats/servers.md. Source: object.jsonl and direct-object.jsonl in tests/vectors/wire.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -5,8 +5,6 @@ partition summaries (wire/replication/summaries.py), backfill (wire/consistency/
 fragments (wire/replication/fragments.py) and damage markers (wire/replication/losses.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 

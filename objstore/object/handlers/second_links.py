@@ -4,8 +4,6 @@ Such a server finds objects by the partition in the request, so it links what it
 server with a ring moves its objects itself (storage/files/places.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

@@ -6,8 +6,6 @@ many partitions. It holds the replication lock of the first one only. The lock k
 and such a session confirms nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace

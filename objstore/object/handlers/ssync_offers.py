@@ -3,8 +3,6 @@
 The functions here may block, so they must run in a native thread of the drive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.storage.address import ObjectAddress

@@ -4,8 +4,6 @@ A file needs two syncs in a row, during which a hard disk transfers nothing and 
 writes keep both busy, and share the commits of the file system's journal. A session still ends only after all of them.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from types import TracebackType

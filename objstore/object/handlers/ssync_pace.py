@@ -4,8 +4,6 @@ Priorities cannot do that: most I/O schedulers ignore them, and the receiving se
 SSYNC session passes through here, whichever daemon or server sends it, and a pause holds up its sources too.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ A record has the effect of the subrequest that it stands for, without a request 
 and may be wrong or malicious, so each one is verified, and an invalid one costs the others nothing.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple

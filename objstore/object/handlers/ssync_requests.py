@@ -5,8 +5,6 @@ must carry the ETag of its body, and the body is verified before the object is c
 ETag, which a sender does not know in advance if it rebuilds the fragment.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

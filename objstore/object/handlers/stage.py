@@ -1,7 +1,5 @@
 """The STAGE handler, which keeps a body on a drive for as long as its request lasts (wire/staging.py)."""
 
-from __future__ import annotations
-
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.status import HTTPStatus

@@ -3,8 +3,6 @@
 A body stays on its drive until the proxy confirms the record, or until its channel closes.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import partial
 

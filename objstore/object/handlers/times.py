@@ -3,8 +3,6 @@
 TIMES returns a replica's timestamps. SPREAD pushes the replica to other drives, for read repair.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from urllib.parse import unquote

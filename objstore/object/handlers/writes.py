@@ -13,8 +13,6 @@ A record that names a staged body has a lane to itself, because a file needs syn
 wait for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import NamedTuple, cast

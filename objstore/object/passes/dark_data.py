@@ -15,8 +15,6 @@ must hold for the object's shard, which must not be changing. In any doubt, the 
 quarantined only if the same process has also found it dark at least grace_age earlier.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -1,7 +1,5 @@
 """The jobs for a whole drive that the object replicator and the object reconstructor share."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass

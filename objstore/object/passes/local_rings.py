@@ -1,7 +1,5 @@
 """Identifies this node's drives in the rings, and loads the rings of all policies for a pass."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The object replicator and the object reconstructor use it. It combines the in-sy
 (replication/in_sync_cache.py) with the scrub, which finds what change tokens cannot reveal (replication/scrub.py).
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from contextlib import suppress

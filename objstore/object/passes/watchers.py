@@ -17,8 +17,6 @@ A watcher runs in a green thread of the auditor, for one object at a time per dr
 exception, the auditor logs it and keeps the object, because a failing plug-in must not cause data loss.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

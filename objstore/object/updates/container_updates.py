@@ -5,8 +5,6 @@ accept the row in time, the row is stored durably in async_pending, and the obje
 replicas. An acknowledged change is therefore never permanently missing from a listing. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import lru_cache

@@ -10,8 +10,6 @@ Each row has the same timeout, counted from its submission. A peer that times ou
 row that the proxy resends with a timeout of its own, because the client's write would otherwise fail.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

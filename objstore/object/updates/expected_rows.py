@@ -6,8 +6,6 @@ once, while a busy server sends many rows per request. An announced row that doe
 or slow, delays the others by at most the timeout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.object.updates.wait_queue import WaitQueue, WaitTicket

@@ -4,8 +4,6 @@ The change of a batch stays open meanwhile, so its intent marker covers a crash 
 the caller fails instead, its channel closes or the confirmation is overdue, and the row is stored as an async pending.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import NamedTuple, Protocol
 

@@ -10,8 +10,6 @@ committed an object whose update will never be sent. Shortly afterwards the mark
 a new one is created.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The container row that describes what a drive has stored, for a caller that no longer has the write's request."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core import uploads

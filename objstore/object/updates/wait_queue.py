@@ -4,8 +4,6 @@ A Future with a deadline costs two timers per wait. Here, all results of one ite
 one sweep finds all expired waiters. All waiters have the same timeout, so they expire in arrival order.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import Any
 

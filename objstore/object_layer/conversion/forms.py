@@ -1,7 +1,5 @@
 """Stores, verifies and removes the forms of versions. The filters encrypt each form for its own name."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import deque
 from collections.abc import Mapping

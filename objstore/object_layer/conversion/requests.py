@@ -1,7 +1,5 @@
 """Serves the requests for a bucket that is being converted, and the POST that converts it."""
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable, Mapping

@@ -5,8 +5,6 @@ it in the bucket's metadata with the timestamp that it states, so a late one can
 refuses the writes of a step whose record is no longer the latest.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress

@@ -1,7 +1,5 @@
 """Converts keys from Swift's format to entries. It follows the link, so a GET returns what it did before."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Converts keys from entries to Swift's format."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from itertools import islice

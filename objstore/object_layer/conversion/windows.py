@@ -1,7 +1,5 @@
 """The rows of a window's keys in both formats."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import groupby, takewhile
 from typing import NamedTuple, Protocol

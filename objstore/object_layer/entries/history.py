@@ -1,7 +1,5 @@
 """Finds the version that each key had at a time, from the rows of its entries. See versions/history.py."""
 
-from __future__ import annotations
-
 from objstore.core.entries import entry_name
 from objstore.core.entry_bounds import after_entries
 from objstore.core.entry_rows import ListedEntry, in_order

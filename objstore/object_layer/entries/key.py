@@ -1,7 +1,5 @@
 """The entries of one key."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The listings of a bucket's objects and of their versions. The proxy authorizes the first request as the client's."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import partial
 from itertools import groupby

@@ -1,7 +1,5 @@
 """GET, PUT, POST and DELETE. With S3, each is one request to the proxy unless it names the null version."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from functools import partial
 

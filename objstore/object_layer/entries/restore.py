@@ -3,8 +3,6 @@
 The Swift API's plain PUT ?version-id adds nothing if the version is the latest entry already, as in Swift's format.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from functools import partial
 from http import HTTPStatus

@@ -9,8 +9,6 @@ Such a holder has the ids of these versions in its header SHARERS, so nothing li
 Only a bucket with the flag SHARES_BODIES pays for that.
 """
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from objstore.core.entries import SHARERS, SHARES_BODIES, SHOWN_SHARERS

@@ -4,8 +4,6 @@ Tags, the ACL, the retention, the legal hold and the other metadata each have th
 change wins, and the greater value breaks a tie, so two clusters reach the same state in any order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A version that follows the last change of the link is committed like a client's.
 versions until they agree, as after a promotion. The functions raise OperationRefused.
 """
 
-from __future__ import annotations
-
 from objstore.consistency.conflicts import (
     REREADS,
 )

@@ -1,7 +1,5 @@
 """Finds the versions of a key in the native format, for a copy to another store."""
 
-from __future__ import annotations
-
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL

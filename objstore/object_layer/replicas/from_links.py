@@ -1,7 +1,5 @@
 """Finds the versions of a key in Swift's format, or the object of a bucket without versions, for a copy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 

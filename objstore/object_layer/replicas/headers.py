@@ -3,8 +3,6 @@
 Only the headers that are named here can be stored, so another cluster cannot set any other system metadata.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

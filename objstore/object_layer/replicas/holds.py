@@ -4,8 +4,6 @@ A cluster deletes a version only after its hold has been lifted, and the tombsto
 deletion therefore stands for the end of every hold that its sender has had. Any other hold belongs to this cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.copying.version import ObjectVersion

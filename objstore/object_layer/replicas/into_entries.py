@@ -5,8 +5,6 @@ mean the same version. The null entry gets that id here too if the other cluster
 later null version arrives that must not destroy it.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import closing
 from random import randrange

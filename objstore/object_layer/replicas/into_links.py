@@ -3,8 +3,6 @@
 A key may have several null versions for a while. The latest one counts, and the merge deletes the others.
 """
 
-from __future__ import annotations
-
 from objstore.authz.admission import VersionEffect
 from objstore.authz.removal import REMOVAL_HEADER
 from objstore.copying.version import VersionKind

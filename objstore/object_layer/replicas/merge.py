@@ -12,8 +12,6 @@ The result does not depend on the order of the merges, and a merge that changes 
 A merge that fails is repeated by its sender, and then completes the steps that are missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

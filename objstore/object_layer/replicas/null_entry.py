@@ -4,8 +4,6 @@ After a conversion from Swift's format, the name may still have a link or its to
 the deletion of one.
 """
 
-from __future__ import annotations
-
 from objstore.core.http.headers import is_true
 from objstore.core.replicas import deletion_time, is_own_deletion
 from objstore.core.timestamp import ZERO, Timestamp

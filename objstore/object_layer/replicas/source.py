@@ -4,8 +4,6 @@ It reads by quorum through the object store, so it causes no events and follows 
 bucket up again, so it reads a key in the format that it has then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 

@@ -1,7 +1,5 @@
 """The steps of a merge that are the same in every format: admitting an effect, and writing or deleting one name."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from enum import Enum

@@ -4,8 +4,6 @@ The parts of a large object are read only if they have the ETags in its manifest
 was allowed to read them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Admits the effects of one replica on its bucket (authz/admission.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -9,8 +9,6 @@ have expired, so every write that begins after that pins its key. In a bucket wi
 sealed between these steps, so that no earlier write can join the snapshot later.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial

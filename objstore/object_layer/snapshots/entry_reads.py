@@ -3,8 +3,6 @@
 A key without a pin has its latest entry that was not too late for the snapshot's seal (db/container/seals.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 

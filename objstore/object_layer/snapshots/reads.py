@@ -4,8 +4,6 @@ A key without a pin has its current version, unless its newest version is not th
 to a write that began before the snapshot and can still take effect, so the reader pins the key first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -13,8 +13,6 @@ order of the ids is therefore the order in which the versions became current.
 An imported version is not removed again. Its id is its original time, so an equal request may have committed it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -3,8 +3,6 @@
 Without a version id, it stores a delete marker as a PUT stores its version (writes.py), and then removes the link.
 """
 
-from __future__ import annotations
-
 from objstore.authz.check import denial
 from objstore.authz.removal import REMOVAL_HEADER, expected_refusal
 from objstore.authz.snapshot_checks import plain_refusal

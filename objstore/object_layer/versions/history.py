@@ -6,8 +6,6 @@ marker, or had expired, did not exist. The result does not change unless a versi
 The reads have the system's permissions. The functions raise StoreUnavailable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The link and the versions of one object, and the single steps that read and change them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress

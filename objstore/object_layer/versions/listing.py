@@ -9,8 +9,6 @@ progress, after one has failed, and after an expiry or a deletion by the rules o
 This module does no I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from itertools import groupby
 from operator import itemgetter

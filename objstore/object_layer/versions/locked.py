@@ -1,7 +1,5 @@
 """The further steps that Swift's format needs in a bucket with object lock. They follow those of ../locks.py."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from objstore.authz.removal import REMOVAL_HEADER, ObjectLockRule, expected_refusal

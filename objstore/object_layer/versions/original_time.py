@@ -1,7 +1,5 @@
 """The id of a version or delete marker that is imported with its original time (authz/original_time.py)."""
 
-from __future__ import annotations
-
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import page

@@ -12,8 +12,6 @@ In both steps, `at` is the timestamp of the version or delete marker that is rem
 object that does not exist comes back if that is its newest version.
 """
 
-from __future__ import annotations
-
 from objstore.consistency.conflicts import (
     REREADS,
 )

@@ -1,7 +1,5 @@
 """GET and HEAD in a versioned container."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from urllib.parse import unquote
 

@@ -3,8 +3,6 @@
 The functions raise OperationRefused. See doc/decisions/0063-following-buckets.md.
 """
 
-from __future__ import annotations
-
 from objstore.consistency.object_forms import in_generation
 from objstore.core.errors import DomainError
 from objstore.core.replicas import NULL_DELETION, deletion_time, is_expiry, is_own_deletion

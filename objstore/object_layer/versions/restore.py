@@ -1,7 +1,5 @@
 """Restores a version in Swift's format by adding it again (../restores.py). The functions raise OperationRefused."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial

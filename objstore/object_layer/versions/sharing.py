@@ -12,8 +12,6 @@ holder, and the restore removes its version again. Only a bucket with the flag S
 The functions raise OperationRefused.
 """
 
-from __future__ import annotations
-
 from objstore.core.entries import SHARES_BODIES
 from objstore.core.names import ClientPath
 from objstore.core.row_etag import split

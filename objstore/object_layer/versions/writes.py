@@ -9,8 +9,6 @@ A PUT has three steps:
 Nothing is therefore replaced before it has a copy. At worst, a crash leaves a version that no link points to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from functools import partial

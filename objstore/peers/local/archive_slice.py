@@ -5,8 +5,6 @@ checksums. A file that does not match them is not quarantined here: the proxy th
 first whether the object still needs the archive's other segments (proxy/read/damaged_archives.py).
 """
 
-from __future__ import annotations
-
 from objstore.core.http import ranges
 from objstore.core.http.ranges import ByteSpan
 from objstore.erasure.layout import layout_of

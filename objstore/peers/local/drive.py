@@ -4,8 +4,6 @@ The hub itself only checks whether a directory has changed, with calls that the 
 Everything else runs in a native thread (reading_thread.py). See doc/decisions/0025-local-reads.md.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from typing import NamedTuple

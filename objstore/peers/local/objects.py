@@ -12,8 +12,6 @@ reads what the kernel has cached of it, and requests the rest from the server. F
 response has only a slice of the archive (archive_slice.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A large fragment archive that a proxy has opened on its own node. The proxy verifies each fragment itself."""
 
-from __future__ import annotations
-
 from objstore.runtime import green
 from objstore.runtime.host.kernel import read_cached
 from objstore.storage.body import StoredBody

@@ -6,8 +6,6 @@ most. A thread that is later than that is left to the drive that it waits for, a
 See doc/decisions/0025-local-reads.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any

@@ -5,8 +5,6 @@ File systems count those times in ticks, so the second of two changes within one
 from a directory that has only just changed are therefore not cached.
 """
 
-from __future__ import annotations
-
 import time
 from collections import OrderedDict
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Writers whose rounds overlap can split the promises, so that none of them gets a
 long compared with a round. Pauses of a fixed length would end in a livelock as soon as the servers are slow.
 """
 
-from __future__ import annotations
-
 import random
 
 from objstore.consistency.conflicts import WriteAttempts

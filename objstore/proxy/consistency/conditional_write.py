@@ -16,8 +16,6 @@ If a server does not support promises (Swift, and earlier releases), the write d
 carries the client's `If-None-Match: *`, which each server evaluates against its own copy.
 """
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping

@@ -20,8 +20,6 @@ failed PUT whose row is still missing then stays out of the new container too: i
 admitted it, so that reads hide it and the object updater rolls it back (object/passes/update/outlived.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Sends a change of a container to all its replicas, and invalidates the container's cached info."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager, nullcontext
 
 from objstore.core.http.headers import title

@@ -9,8 +9,6 @@ Otherwise, or if a server does not report its latest timestamp, the proxy uses i
 change meets a later timestamp.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import NamedTuple

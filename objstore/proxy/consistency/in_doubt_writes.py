@@ -14,8 +14,6 @@ With erasure coding, a thorough read takes the place of the push. It commits eve
 committed (consistency/fragment_quorum.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence, Set
 from functools import reduce
 from typing import NamedTuple

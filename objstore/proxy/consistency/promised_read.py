@@ -5,8 +5,6 @@ the effect of a quorum read that returns this state, followed by a request for p
 case the promises are released, and the caller takes these two steps with another timestamp.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The requests travel as records where the policy has write batches, unless the cl
 0.4, which would not find such a promise on a drive.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence, Set
 from enum import Enum

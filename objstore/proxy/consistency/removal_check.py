@@ -4,8 +4,6 @@ The check is the condition of a conditional write (conditional_write.py). The wr
 object has not changed since it was checked, and a concurrent POST that protects the object cannot be overlooked.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.authz.removal import ObjectRemoval, is_unavailable, removal_refusal

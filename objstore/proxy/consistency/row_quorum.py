@@ -7,8 +7,6 @@ all container replicas as update targets: they may have been slow, or may be bac
 503, or 507 if the container's drives are full.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 
 from objstore.consistency.write_quorum import is_done

@@ -5,8 +5,6 @@ That happens after the ring has gained its second replica, or a drive was replac
 a majority by themselves.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import closing
 

@@ -22,8 +22,6 @@ For a moving replica (consistency/joint_quorum.py), both members must respond fo
 write if either of them may.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence, Set
 

@@ -12,8 +12,6 @@ While a bucket moves, a write has promises in both policies but is stored in onl
 would outrank it, so an id is withdrawn only if no policy has it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing

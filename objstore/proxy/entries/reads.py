@@ -6,8 +6,6 @@ own latest entry, and adds its head. If the heads are equal, that is all. Otherw
 While the bucket is moved, its entries are in two policies. Both are then surveyed until two rounds agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice, takewhile

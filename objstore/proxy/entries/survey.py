@@ -1,7 +1,5 @@
 """Finds the latest entry of a key in one policy by comparing its members (consistency/entry_quorum.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Stores events in the background and in batches, for requests that must not fail because of them."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from contextlib import suppress

@@ -13,8 +13,6 @@ A claim outlasts a container whose database has vanished without a marker. If th
 the name is not free.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Iterable, Mapping

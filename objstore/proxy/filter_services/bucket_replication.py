@@ -1,7 +1,5 @@
 """Builds the proxy's BucketReplication from its servers and rings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache, partial
 from typing import cast

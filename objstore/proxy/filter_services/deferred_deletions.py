@@ -8,8 +8,6 @@ creation costs as much as dozens of writes, and many deletions are still spread 
 Single entries that arrive while another is being written share the next request, as the keys of a DeleteObjects do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

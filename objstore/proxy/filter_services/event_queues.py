@@ -1,8 +1,6 @@
 """The proxy's implementation of EventService. It reads and writes the rows of wire/event_queue.py with the same quorums
 as any other container."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Sequence

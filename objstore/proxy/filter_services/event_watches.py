@@ -3,8 +3,6 @@
 watch_inbox.py is the receiving side. Nothing here can fail a request.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 

@@ -3,8 +3,6 @@
 Downloads of one object share a hold. Holds are written in the background, and a failure never fails a download.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable

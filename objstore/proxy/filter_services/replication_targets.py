@@ -3,8 +3,6 @@
 /.replication/<NUL>targets/<NUL>all
 """
 
-from __future__ import annotations
-
 import hmac
 import random
 from collections.abc import Callable, Mapping

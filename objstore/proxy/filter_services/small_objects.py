@@ -7,8 +7,6 @@ replicas. A server that does not support COLLECT, such as Swift's, is not sent i
 read whole, and larger ones are streamed (streamed_bodies.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 

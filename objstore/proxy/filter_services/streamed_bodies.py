@@ -5,8 +5,6 @@ current body reports how many bytes it delivered and the later ones report none.
 (http.body.BodyInterrupted).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.http.body import BodyInterrupted, BodySink, CountingSink

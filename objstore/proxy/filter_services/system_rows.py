@@ -1,7 +1,5 @@
 """Stores rows without objects in the containers of system accounts, with the quorum of any other container."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.core.http.headers import title

@@ -4,8 +4,6 @@ The thread also renews their leases. It ends with the last watcher, and a later 
 container-notifier removes the rows that are left behind (container/passes/notify/abandoned.py).
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections import deque

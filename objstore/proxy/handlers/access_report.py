@@ -8,8 +8,6 @@ is thus no second evaluator that could disagree. Policy conditions see the addre
 client that requests the report.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

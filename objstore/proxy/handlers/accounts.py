@@ -1,7 +1,5 @@
 """GET, HEAD, PUT, POST and DELETE of accounts. See doc/formats/servers.md."""
 
-from __future__ import annotations
-
 from objstore.authz.check import is_owner
 from objstore.authz.iam.service import IDENTITIES, IdentitiesUnavailable, IdentityService
 from objstore.authz.s3_acl import owner_of

@@ -8,8 +8,6 @@ containers of ACCOUNT and the buckets with a claimed S3 name, and authorizes the
 without executing them. A response names only buckets in which the caller has a right.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """GET, HEAD, PUT, POST and DELETE of containers. See doc/formats/servers.md."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from objstore.authz import swift_acl

@@ -4,8 +4,6 @@ The proxy checks a write before it is sent, and again before it is acknowledged.
 a quorum before the conversion read its key, or has the key's new format.
 """
 
-from __future__ import annotations
-
 from objstore.authz.removal import is_unavailable
 from objstore.core.entries import key_of
 from objstore.core.format_conversion import CHOSEN_FORMAT, CONVERTS

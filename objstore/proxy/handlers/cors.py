@@ -8,8 +8,6 @@ The cluster's cors_allow_origin and cors_expose_headers apply to every container
 a token in a header is the only form of identity. Source: Swift API guide, "CORS"; Fetch standard, section 3.3.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A signed request (?swiftinfo_sig=…&swiftinfo_expires=…) also gets the admin 
 keyed with admin_key, of three lines: the method, the expiry time and "/info". A HEAD may use the signature of a GET.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

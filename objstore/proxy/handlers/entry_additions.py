@@ -9,8 +9,6 @@ A conditional write first reads the latest entry, and obtains the key's promises
 one round. So does every write while the bucket is moved, from both policies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from random import randrange

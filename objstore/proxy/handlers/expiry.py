@@ -4,8 +4,6 @@ X-Delete-After is converted to X-Delete-At and takes precedence. The result is i
 digits.
 """
 
-from __future__ import annotations
-
 from objstore.core.errors import BadRequest
 from objstore.wire.expiry_queue import MAX_DELETE_AT
 

@@ -3,8 +3,6 @@
 The S3 layer and the system's own requests read and write the stored names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

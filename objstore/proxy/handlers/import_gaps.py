@@ -1,7 +1,5 @@
 """Refuses the requests whose result could be wrong, because they concern a bucket's gap (core/import_gaps.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from objstore.core.entries import key_of

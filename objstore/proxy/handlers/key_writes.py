@@ -10,8 +10,6 @@ header HIDDEN. A DELETE with `leaves_key_absent` does that instead of adding a m
 entry. Any other removal takes that header from the entry below it, which may then become current.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The keys of temporary URLs and forms in the headers of accounts and containers (authz/link_keys.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import quote
 

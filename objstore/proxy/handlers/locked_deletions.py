@@ -1,7 +1,5 @@
 """Refuses the deletion of a bucket or an account that would make locked versions unreachable."""
 
-from __future__ import annotations
-
 import json
 from urllib.parse import urlencode
 

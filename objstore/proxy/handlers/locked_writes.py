@@ -5,8 +5,6 @@ had missed a change of these would keep the old values under the newest timestam
 POST is therefore a conditional write that carries the values which a majority has.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS

@@ -4,8 +4,6 @@ Without the first flag, authorization does not look for an object ACL when the c
 (authz/evaluation.py). Without either, a POST need not read the object first (locked_writes.py).
 """
 
-from __future__ import annotations
-
 from objstore.authz.bucket_access import OBJECT_ACL, OBJECT_ACLS, OWNERS_LISTED
 from objstore.authz.request_parser import visible_container
 from objstore.core.http.headers import environ_key, title

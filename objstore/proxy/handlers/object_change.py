@@ -3,8 +3,6 @@
 See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

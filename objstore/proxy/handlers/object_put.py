@@ -8,8 +8,6 @@ Either way, the same write follows.
 Only servers that take no staged body get a PUT with footers, which is opened with its timestamp and cannot be repeated.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 from contextlib import closing

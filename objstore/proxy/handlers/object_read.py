@@ -1,7 +1,5 @@
 """GET and HEAD of objects. See doc/formats/servers.md."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.authz.check import denial

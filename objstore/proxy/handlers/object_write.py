@@ -1,7 +1,5 @@
 """PUT, POST and DELETE of objects: authorization, validation and execution. See doc/formats/servers.md."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from mimetypes import guess_file_type

@@ -6,8 +6,6 @@
 An address is a way into the operator's network, so owning an account is not enough.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The proxy calls it for each single write, so it also binds the daemons whose pipelines have no object layer.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from objstore.authz.request_parser import visible_container

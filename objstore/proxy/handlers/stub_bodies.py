@@ -1,7 +1,5 @@
 """Stores and deletes the bodies to which stubs refer (core/stubs.py). They are ordinary objects with ordinary rows."""
 
-from __future__ import annotations
-
 import math
 
 from objstore.core.names import wsgi_of

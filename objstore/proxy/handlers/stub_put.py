@@ -4,8 +4,6 @@ The stub is an ordinary write with all conditions, filters' hooks and rows. It i
 write that has replaced it once may delete its body.
 """
 
-from __future__ import annotations
-
 import os
 
 from objstore.core.errors import EtagMismatch

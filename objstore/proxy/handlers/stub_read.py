@@ -1,7 +1,5 @@
 """Completes the read of a stub (core/stubs.py), below all filters. Only a GET costs a second lookup."""
 
-from __future__ import annotations
-
 from objstore.core.http.conditional import range_applies
 from objstore.core.stubs import Names, Stub, without_stub
 from objstore.http.status import HTTPStatus

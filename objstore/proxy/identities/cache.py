@@ -5,8 +5,6 @@ through any node therefore applies to every request that begins LEASE_S later. T
 change see it at once, through the shared generations. An entry that cannot be revalidated never grants access.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import partial
 

@@ -6,8 +6,6 @@ The index grants nothing, because only a directory has secrets. An outdated copy
 reads the index again only for a key that it cannot find. An account claims an ID here before it stores the key.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable, Collection, Mapping

@@ -4,8 +4,6 @@ Whether an external user can have identity policies is recorded in the system me
 which the proxy has cached anyway. Requests of accounts that do not use IAM therefore never read a directory.
 """
 
-from __future__ import annotations
-
 import hmac
 import random
 import secrets

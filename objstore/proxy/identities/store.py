@@ -3,8 +3,6 @@
 /.iam/<NUL>directories/<NUL><account's name in ARNs>
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.authz.iam.directory import IamDirectory

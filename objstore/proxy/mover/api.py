@@ -7,8 +7,6 @@
 A move uses the cluster's drives and network, and changes how durable the data is, so owning the bucket is not enough.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from typing import Any

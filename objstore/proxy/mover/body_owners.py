@@ -3,8 +3,6 @@
 The rows and the drives are both searched, because an entry's row may never have arrived, and its drives may be missing.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from urllib.parse import urlencode

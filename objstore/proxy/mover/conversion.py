@@ -5,8 +5,6 @@ special treatment. Every step is a write with a timestamp that is derived from t
 later write of a client, and can be repeated by anybody at any time. consistency/object_forms.py chooses the steps.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Reports how far a bucket has moved, and decides whether a move may start."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

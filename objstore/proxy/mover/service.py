@@ -1,7 +1,5 @@
 """The proxy's implementation of MoveService (http/wsgi/moves.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

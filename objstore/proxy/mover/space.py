@@ -5,8 +5,6 @@ room only for the difference, and for a margin. The margin covers the objects th
 packed objects whose space is not compacted yet.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from math import ceil

@@ -1,7 +1,5 @@
 """The steps that bucket moves and transitions share: reading, verifying and rewriting a name as it is stored."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@ later write, and lies below the object's POSTs. The body is named after the stub
 concurrent attempts store the same body and the same stub. See doc/decisions/0067-storage-classes.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from itertools import chain

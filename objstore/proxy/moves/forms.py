@@ -1,7 +1,5 @@
 """Reads a name from both policies of a container that is being moved. consistency/object_forms.py ranks the results."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 

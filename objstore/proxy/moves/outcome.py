@@ -5,8 +5,6 @@ majority, the proxy therefore looks at the container's record again. If that sti
 container-mover's last scan has not begun, and will find the object. See doc/decisions/0044-bucket-moves.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.consistency.object_forms import original_timestamp

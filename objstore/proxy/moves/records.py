@@ -1,7 +1,5 @@
 """Reads and stores the record of a container's move (core/bucket_move.py)."""
 
-from __future__ import annotations
-
 from objstore.core.bucket_move import MOVE_HEADER, BucketMove, MoveInProgress, move_towards
 from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo

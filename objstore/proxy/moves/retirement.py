@@ -1,7 +1,5 @@
 """Removes the form that an object has in one policy of a move, once the other has its successor."""
 
-from __future__ import annotations
-
 from objstore.consistency.object_forms import original_timestamp, retiring_timestamp
 from objstore.core.http.headers import title
 from objstore.core.timestamp import Timestamp

@@ -11,8 +11,6 @@ Every such write is a conditional write (proxy/consistency/conditional_write.py)
 The promise of the other policy is released afterwards. See doc/decisions/0044-bucket-moves.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -8,8 +8,6 @@ A server that times out is skipped at once, but only until it responds again (pe
 delays one request by half a second, instead of delaying ten.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Logs the failures of storage servers and counts them for error limiting. There is one log per worker."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Container
 

@@ -7,8 +7,6 @@ request, because a server may recover long before its error limit ends.
 See doc/formats/rings.md and doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ versions, so that a read usually takes one request to each of k servers. It take
 node (peers/local/objects.py). For a short range, the servers send only their slices of it (read/sliced_range.py).
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable, Generator, Hashable, Iterable, Sequence

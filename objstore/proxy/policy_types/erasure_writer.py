@@ -4,8 +4,6 @@ A PUT prepares the fragments, and commits them when a quorum has them (doc/decis
 or a DELETE is the same on every server, so it is a replicated write.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from objstore.consistency.quorum import fragment_write_quorum

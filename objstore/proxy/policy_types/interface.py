@@ -7,8 +7,6 @@ objects: sizes, ETags and ranges are always those of the client's body.
 A reader or writer serves one object during one request (table.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 

@@ -4,8 +4,6 @@ A drive that has lost a part of its log cannot say which writes it lacks. While 
 that, as on a single drive, only the listing shows that a result is outdated. See decision 82.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import replace

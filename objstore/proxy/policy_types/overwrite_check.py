@@ -4,8 +4,6 @@ A server's 409 shows only that this server has a later write. That write may sti
 or is only prepared. Reads would then return an object that is older than the acknowledged PUT.
 """
 
-from __future__ import annotations
-
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.policy_types.interface import ObjectReader
 from objstore.proxy.write.update_targets import Headers

@@ -4,8 +4,6 @@ With strong consistency, that replica is chosen by a quorum read (read/object_qu
 majority of the replicas is on this node. Otherwise the first usable response wins (read/first_response.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import filterfalse

@@ -3,8 +3,6 @@
 consistency/write_quorum.py explains the rules by which the responses to each method count.
 """
 
-from __future__ import annotations
-
 from objstore.http.protocol.framing import LAST_CHUNK
 from objstore.http.status import HTTPStatus
 from objstore.proxy.nodes.order import WriteCandidates

@@ -1,7 +1,5 @@
 """The reader and the writer of each policy_type of swift.conf."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The two ways in which a read gets the fragments of one archive: from a response, or from a file on its own node."""
 
-from __future__ import annotations
-
 from objstore.http.client.errors import PeerBroken
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, CachedFile, LocalResponse

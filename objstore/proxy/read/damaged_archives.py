@@ -5,8 +5,6 @@ again in the background, and has the server verify it. It first verifies k other
 otherwise depend on the good segments of this one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import islice
 from typing import NamedTuple

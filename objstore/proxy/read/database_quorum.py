@@ -24,8 +24,6 @@ An incomplete replica (wire/incomplete.py) responds with 503, and counts as a fa
 of the replicas suffice then too, so that damage to one of two replicas stays invisible.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas

@@ -1,7 +1,5 @@
 """The body of an erasure-coded object on its way to the client. It holds one segment in memory at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from objstore.core.http.ranges import ByteSpan

@@ -5,8 +5,6 @@ concurrent_gets it also sends a hedged request after `concurrency_s` without a r
 only after `answer_s`. ReadPlan picks the winner, whose connection is handed over with the body unread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

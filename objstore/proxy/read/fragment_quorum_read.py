@@ -6,8 +6,6 @@ needs. Otherwise the proxy queries the other members, and carries out the steps 
 requires. Without strong consistency, it takes the newest committed version that it hears of, and repairs nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.consistency.fragment_quorum import CommitStep, FragmentQuorum, PushStep

@@ -1,7 +1,5 @@
 """Carries out the repairs that a read of an erasure-coded object needs (consistency/fragment_quorum.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import dataclass

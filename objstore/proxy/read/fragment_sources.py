@@ -6,8 +6,6 @@ member or from a handoff. A server that was given up may be used again for a lat
 as long as every single segment has k good fragments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import combinations, islice
 from typing import NamedTuple

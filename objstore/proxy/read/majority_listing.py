@@ -7,8 +7,6 @@ That does not hold for the current rows of a bucket with entries, because a majo
 reasons. The proxy then merges the rows and tombstones of a majority (proxy/shards/merged_rows.py).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from typing import Any

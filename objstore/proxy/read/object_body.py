@@ -7,8 +7,6 @@ There is one exception: a server that has not verified each byte before sending 
 gone. It has found its copy corrupt, and the bytes already sent may be wrong, so the proxy truncates the response.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -13,8 +13,6 @@ If no primary has a record of the name, the proxy queries the handoffs as in any
 policy that allows it, the object may have been stored while all primaries were down.
 """
 
-from __future__ import annotations
-
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.quorum import vouching_count
 from objstore.consistency.read_quorum import ReadQuorum

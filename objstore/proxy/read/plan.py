@@ -10,8 +10,6 @@ The replicas are queried in turn or concurrently, and every response goes throug
 - If no replica has a copy, the result is the status of a quorum of the primaries, or else 503.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

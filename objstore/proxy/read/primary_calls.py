@@ -6,8 +6,6 @@ none is left, the slow member gets the whole of `answer_s`. The caller interpret
 database_quorum.py and the modules of proxy/consistency/).
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Joins a short range of an erasure-coded object from the slices that its servers have sent (erasure/slices.py)."""
 
-from __future__ import annotations
-
 from objstore.core.http.ranges import ByteSpan
 from objstore.erasure.slices import SLICE_BYTES_MAX, joined
 from objstore.peers.exchange import BackendExchange

@@ -1,7 +1,5 @@
 """Decides whether a set of usable drives gives every partition of a ring its quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Set
 
 from objstore.consistency.joint_quorum import replica_slots_of

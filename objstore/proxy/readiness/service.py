@@ -5,8 +5,6 @@ servers therefore does not depend on how often clients ask. A positive result is
 responded, so one frozen node does not make a probe with a short timeout fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 from functools import partial
 

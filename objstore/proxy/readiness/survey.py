@@ -4,8 +4,6 @@ A worker cannot probe thousands of drives within that deadline. Successive surve
 servers in turn, and keep the earlier results for the others.
 """
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The number of further drives that each policy can lose, given the drives that respond to a survey."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.consistency.fault_tolerance import (

@@ -5,8 +5,6 @@ container instead. With strong consistency, it does so before and after the DELE
 decision to it. Otherwise, and for Swift's shards, the servers go by the counts, so the proxy corrects them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.info import ContainerInfo

@@ -6,8 +6,6 @@ otherwise reads those that have replaced them. The root comes last because a sha
 replica that has dropped its rows could form a quorum with one that has missed writes.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice

@@ -4,8 +4,6 @@ The listings of such databases cannot be merged if they have entries, because ea
 part of a key's history. The rows are therefore merged first, and the current ones are derived here. Pure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import groupby

@@ -4,8 +4,6 @@ The result equals what db/walk.py returns for a single database with the same ro
 being parsed, which would cost more than the rest of the request.
 """
 
-from __future__ import annotations
-
 import json
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The requests that the proxy sends to a sharded container and its shards. Formats: wire/shard_range.py."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

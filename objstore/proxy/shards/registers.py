@@ -3,8 +3,6 @@
 /.sharding/<NUL>maps/<NUL><SHA-256 of account/container>
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Iterator

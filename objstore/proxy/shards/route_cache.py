@@ -1,7 +1,5 @@
 """The routes of the sharded containers that a worker has used. routing.py fetches them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.runtime.concurrency.single_flight import SingleFlight

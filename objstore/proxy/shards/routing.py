@@ -5,8 +5,6 @@ by the new routes would then be missing from a listing by the old ones. Routes a
 has their generation, if necessary after a read repair.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing
 from functools import partial

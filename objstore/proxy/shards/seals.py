@@ -1,7 +1,5 @@
 """Seals all listed databases of a bucket for its snapshots (peers/seals.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import cast
 

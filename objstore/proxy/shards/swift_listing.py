@@ -12,8 +12,6 @@ Swift's container servers do not return tombstones. With them a span is listed a
 once that has been cleaved, and by the source until then.
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import NamedTuple
 

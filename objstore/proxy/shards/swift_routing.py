@@ -5,8 +5,6 @@ container-replicator forwards it to its shard. So the ranges are cached, and a w
 be read.
 """
 
-from __future__ import annotations
-
 import json
 from bisect import bisect_left
 from collections.abc import Sequence

@@ -8,8 +8,6 @@ the row there. This also covers a write that began before the container was shar
 Databases are named as account/container.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from objstore.core.info import ContainerInfo

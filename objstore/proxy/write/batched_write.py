@@ -11,8 +11,6 @@ delivers the row or keeps it for the updater. The proxy then confirms the row to
 case the proxy fails (object/updates/held_rows.py). See doc/decisions/0040-write-batches.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from urllib.parse import unquote

@@ -1,7 +1,5 @@
 """Decides which uploads a worker reads into memory, from where they travel as write records (batched_write.py)."""
 
-from __future__ import annotations
-
 from objstore.core.policy import ERASURE_CODING, PACKED_BYTES_MAX
 from objstore.proxy.services import RingLocation
 

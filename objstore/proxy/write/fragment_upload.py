@@ -7,8 +7,6 @@
 The proxy holds one segment and its fragments in memory, whatever the size of the object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected

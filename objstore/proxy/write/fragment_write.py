@@ -9,8 +9,6 @@ row together with the commits, and the write takes no more rounds than a replica
 Swift's servers have no COMMIT. They get their archive a second time, in a PUT that commits it at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from urllib.parse import unquote

@@ -8,8 +8,6 @@ memory instead, so handoffs, full drives and older servers keep one implementati
 See doc/decisions/0046-shared-memory-uploads.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, nullcontext
 from functools import cache

@@ -19,8 +19,6 @@ run() sends a small request whole. For a streamed body (upload.py), open() finds
 finish() collects their responses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 

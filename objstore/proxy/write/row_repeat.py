@@ -1,7 +1,5 @@
 """Repeats a stored write to an object server, for container replicas that lack its row (wire/update_targets.py)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from objstore.consistency.write_quorum import is_done

@@ -6,8 +6,6 @@ the next handoff at once. An unresponsive server gets a handoff in addition when
 decides so. Error-limited replicas are a last resort, used when the caller cannot do without them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 

@@ -8,8 +8,6 @@
 The write goes only to the drives that have the body. It gets its timestamp after the transfer, and can be repeated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -13,8 +13,6 @@ then have the request, and the first to respond fills the slot. READY and PINNED
 the head later (upload.py). replicated_write.py drives the machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from enum import Enum, auto
 

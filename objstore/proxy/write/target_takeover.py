@@ -11,8 +11,6 @@ builds: it finds the object with this timestamp, sends the rows and responds wit
 Servers without this offer get none of these requests. See doc/decisions/0018-unreported-rows.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from itertools import cycle
 

@@ -9,8 +9,6 @@ A random offset for every PUT would make this unnecessary only for plain objects
 a failed write with the greater one would replace the acknowledged version.
 """
 
-from __future__ import annotations
-
 from random import randrange
 
 from objstore.core.replicas import JITTER_OFFSETS

@@ -8,8 +8,6 @@ write_after() is the one loop that does so, for small writes, uploads, container
 each conflict by the table in consistency/conflicts.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from random import randrange

@@ -13,8 +13,6 @@ never be listed.
 See doc/formats/servers.md and doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from objstore.consistency.quorum import quorum_size

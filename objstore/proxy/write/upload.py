@@ -14,8 +14,6 @@ A server that does not support footers gets the plain chunked body, and cannot b
 An upload is acknowledged only after a quorum has stored it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 from collections.abc import Sequence

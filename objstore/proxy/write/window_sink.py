@@ -4,8 +4,6 @@ The proxy receives each block into the window, a file in memory that all such se
 reports the progress, and stays busy until its server has released the place of the next byte.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.http.client.errors import PeerBroken

@@ -4,8 +4,6 @@ The record says who stored the rule, and from where. The daemon turns it back in
 user's present rights decide about each version. Symlinks and dynamic manifests store the same record.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields

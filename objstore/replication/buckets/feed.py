@@ -6,8 +6,6 @@ whose rows are therefore compared once and not sent again. A new shard leaves ou
 the database from which it was copied (db/container/origins.py).
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable, Iterable, Iterator, Sequence

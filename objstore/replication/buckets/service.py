@@ -1,7 +1,5 @@
 """The operations on a bucket's replication: its registration, its status, and requests for comparisons."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -3,8 +3,6 @@
 See doc/formats/bucket-replication.md. The rows have the quorums of any other container.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -9,8 +9,6 @@ or a peer has just returned and has probably missed writes. Each comparison merg
 the container's partition is also left out of the next few passes, for as long as it keeps changing.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Construction of a database replicator from its settings, shared by the account and container factories."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

@@ -7,8 +7,6 @@ have reached only one of them. Otherwise the marker stays until `objstore check 
 doc/decisions/0084-lost-databases.md.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 Clients can reach a new drive before its replicator's first pass, so the server applies the rule too.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from objstore.core.part_power import partition_at

@@ -5,8 +5,6 @@ merged, which is called the sync point. The hash covers all rows, so replicas wi
 doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -8,8 +8,6 @@ Backfill pushes all databases of some partitions to a replica that may have lost
 An incomplete replica cannot do that alone (healing.py).
 """
 
-from __future__ import annotations
-
 import logging
 from collections import defaultdict
 from collections.abc import Iterable, Mapping

@@ -5,8 +5,6 @@ Arguments are validated before anything is changed, because a replica must not s
 Invalid arguments get 400, where Swift fails with 500. See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Sequence

@@ -5,8 +5,6 @@ under its locks instead, and servers find it in either place (db/database_file.p
 database: if the drive has two copies, the replicator merges the misplaced one into the other, as it does for a handoff.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Iterator

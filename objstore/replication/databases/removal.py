@@ -6,8 +6,6 @@ confirmed their state. A row that arrived in between prevents it, as does any ot
 for the lock then finds no database, and gets 404.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import nullcontext

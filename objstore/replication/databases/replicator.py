@@ -23,8 +23,6 @@ A peer that is down or sends an invalid response counts as a failure, and is ret
 doc/formats/rings.md and doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections import Counter, deque

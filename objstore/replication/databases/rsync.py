@@ -3,8 +3,6 @@
 rsync runs as a child process, without a shell or ssh, and a native thread waits for it. See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 import threading

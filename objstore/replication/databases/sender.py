@@ -10,8 +10,6 @@ Each replica does this for the others, so after a round all have the same rows. 
 interrupted, because a sync point is raised only after its rows are durable on the peer. See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace

@@ -1,8 +1,6 @@
 """The settings of [account-replicator] and [container-replicator]. Names are Swift's, as are the defaults unless
 noted."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import SettingType, boolean, decimal, number, setting

@@ -5,8 +5,6 @@ does not cover them. A database without a summary counts as different from every
 full exchange. Summaries never justify a removal.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ The replicator inspects these. A database thereby gains its first copy, a copy t
 written again, and a database that has vanished is noticed without a request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.core.part_power import partition_at

@@ -5,8 +5,6 @@ As after rsync, complete_rsync or rsync_then_merge then verifies, syncs and inst
 therefore promises no durability. Swift does not have this extension (doc/decisions/0010).
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from contextlib import suppress

@@ -4,8 +4,6 @@ A proxy sends the row of its PUT, checks the container afterwards, and rolls the
 (proxy/consistency/container_deletion.py). A daemon takes the place of that proxy, and has the same duties.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum

@@ -1,7 +1,5 @@
 """Reads what one drive has of an erasure-coded policy, for its own reconstructor or for another member's."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ fragment that is missing copies it, and no other member rebuilds it. Otherwise t
 members, which the partition's number selects, and the others do it only after their own shares.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 from functools import cached_property

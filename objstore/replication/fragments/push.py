@@ -6,8 +6,6 @@ committed version commits it on a member that has it prepared. A drive that pack
 ordinary subrequests. A session with records may cover many partitions.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ verified before it is used (erasure/decoder.py). A source that fails or is damag
 one, which continues at the same segment. The memory is that of k + 1 fragments, whatever the size of the object.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

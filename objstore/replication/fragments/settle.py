@@ -11,8 +11,6 @@ could otherwise commit it on one member after the others have discarded it, whic
 2. The holders discard it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

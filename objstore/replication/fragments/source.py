@@ -1,7 +1,5 @@
 """The source from which an SSYNC session sends one object of an erasure-coded partition as a subrequest."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ after the loss of a drive needs none. A member whose digest has just shown its h
 are yielded in batches, which bounds the memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial

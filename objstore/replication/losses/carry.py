@@ -4,8 +4,6 @@ The drive adopts the markers of the other members, before and after it gets thei
 restored, in between. Losses without a name are the subject of inheritance.py.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

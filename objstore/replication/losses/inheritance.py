@@ -10,8 +10,6 @@ marker `unidentified`, and stays stale until `objstore check` has ended it. Read
 the listings (proxy/policy_types/listing_witness.py). See doc/decisions/0082-lost-writes.md.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The damage markers of one policy on a local drive, together with the objects that they concern."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice

@@ -14,8 +14,6 @@
 Every other marker stays until the operator accepts the loss.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence

@@ -8,8 +8,6 @@ A peer that requests a very recent write is probably about to receive it from th
 after a pause, and is sent only if the peer still lacks it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@
 Any partition that is not found to match, for whatever reason, is then compared individually.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The source of an ssync session: the objects of a local partition, read in the threads of their drive."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Earlier releases kept bodies above 64 KiB as files, and a drive that receives su
 the replicas (storage/packing.py) then differ for good, and every write to the partition costs a full comparison.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from objstore.core.errors import DomainError

@@ -5,8 +5,6 @@ The replicas are not summarised at the same instant, so a client's write in betw
 Partitions that differ are therefore compared again. Each round is shorter than the one before, and meets fewer writes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ unavailable or because of a rebalance. A handoff pushes everything to every prim
 of them have confirmed it. See doc/formats/replication.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ The requested objects are read in the order of their positions on the drive, a f
 while the peer stores the previous one. As in any session (ssync_sender.py), a corrupt body is never sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

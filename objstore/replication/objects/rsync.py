@@ -8,8 +8,6 @@ object/passes/replicate/daemon.py requests a confirmation from the peer first. S
 rsync runs as a child process, without a shell or ssh, and a native thread waits for it.
 """
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 import threading

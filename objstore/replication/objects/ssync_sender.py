@@ -5,8 +5,6 @@ once. A protocol error or a timeout ends the session as a failure. Bodies are ve
 are sent, so that a corrupt replica is never propagated. See doc/formats/replication.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol

@@ -8,8 +8,6 @@ many thousands. A breadth-first search then leads from a drive with a surplus to
 belong to different partitions, so they cannot affect each other's dispersion.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 

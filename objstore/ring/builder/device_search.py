@@ -6,8 +6,6 @@ Every part is optional, but at least one is required. A drive has to match all g
 substring.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, fields

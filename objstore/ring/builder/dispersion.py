@@ -4,8 +4,6 @@ Builders store the dispersion graph. It maps each tier to a list whose entry n c
 that tier. A tier's name is (region,), (region, zone), (region, zone, ip) or (region, zone, ip, device id).
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass

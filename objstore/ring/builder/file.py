@@ -4,8 +4,6 @@ The reader accepts only plain values and array.array (core/pickles.py), and vali
 did not write have defaults. See doc/formats/rings.md.
 """
 
-from __future__ import annotations
-
 import uuid
 from array import array
 from pathlib import Path

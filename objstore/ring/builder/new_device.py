@@ -5,8 +5,6 @@
 IPv6 addresses are written in brackets, and a host may be given by name. See doc/formats/rings.md.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import socket

@@ -10,8 +10,6 @@ A TierPlan is a tree of numbered tiers. Tier 0 is the whole cluster, and the lev
 and drives. See doc/formats/rings.md and doc/decisions/0003-ring-rebalance.md.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any

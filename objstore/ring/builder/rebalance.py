@@ -18,8 +18,6 @@ A replica always stays in its row. With erasure coding, the row is the index of 
 See doc/decisions/0003-ring-rebalance.md.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -9,8 +9,6 @@ The order within each tier is shuffled continually, so that each drive shares pa
 is then rebuilt from many sources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 

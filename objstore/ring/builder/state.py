@@ -5,8 +5,6 @@ change increments the version. This module uses no files and no clock: file.py s
 the time.
 """
 
-from __future__ import annotations
-
 import math
 from array import array
 from collections import Counter

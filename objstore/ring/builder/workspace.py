@@ -5,8 +5,6 @@ may go, given the other replicas of its partition, and that only one replica of 
 It uses no clock and no files.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain

@@ -1,7 +1,5 @@
 """Converts drives to and from the dicts that rings (JSON) and builders (pickle) store. See doc/formats/rings.md."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from typing import Any

@@ -5,8 +5,6 @@ before expanding it. Bytes after the first member are ignored. The writer uses a
 9, so equal rings give equal bytes, which tools compare by MD5.
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 from typing import BinaryIO

@@ -1,7 +1,5 @@
 """The JSON parts of both ring file formats. Reads are bounded, and output is canonical (sorted keys, ASCII)."""
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import Any

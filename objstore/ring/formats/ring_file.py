@@ -4,8 +4,6 @@ This module never unpickles, so it rejects the pickled rings of the first Swift 
 a file is raised as a RingFileError. v1.py and v2.py implement the two format versions.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import struct

@@ -3,8 +3,6 @@
 This module sets the size limits. A size that a file declares is accepted only if a real cluster could need it.
 """
 
-from __future__ import annotations
-
 import sys
 from array import array
 from collections.abc import Iterable, Sequence

@@ -12,8 +12,6 @@ order.
 ring_file.py calls this module. See doc/formats/rings.md.
 """
 
-from __future__ import annotations
-
 import math
 import struct
 import sys

@@ -15,8 +15,6 @@ sequentially, and checks the index at the end.
 ring_file.py calls this module. See doc/formats/rings.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from typing import Any

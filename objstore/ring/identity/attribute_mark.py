@@ -5,8 +5,6 @@ The servers would quarantine each of these. A drive without the mark may also co
 the guard (drive_guard.py) examines its files before it refuses or marks it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from contextlib import suppress

@@ -7,8 +7,6 @@ Each decision is cached until the labels, the mount or the rings change, so a re
 drive is not refused here, because the operation that uses it reports that error.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import time

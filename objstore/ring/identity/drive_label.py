@@ -7,8 +7,6 @@ check (cluster/local/rsyncd.py) reads the same line. The CRC-32 of the other fie
 label from passing for another cluster's. Release 0.5 neither writes nor reads it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The addresses and names of the rings' drives, as one storage server sees them. Partition tables are not kept."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

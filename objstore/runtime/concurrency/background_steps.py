@@ -1,7 +1,5 @@
 """Pauses between the long steps of background work, which a busy machine needs for its clients."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A concurrent map over a list, run by a bounded number of green threads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import cast
 

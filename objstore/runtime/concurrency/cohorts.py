@@ -5,8 +5,6 @@ next_stage(), and then the next one does. A member leaves when it waits for anyt
 between stages, so a request is delayed only by the others in its cohort. See doc/decisions/0047-cohorts.md.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

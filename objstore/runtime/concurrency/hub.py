@@ -5,8 +5,6 @@ eventlet's own epoll is one more descriptor. An event costs one system call, and
 one of them is ready.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import deque
 from collections.abc import Callable

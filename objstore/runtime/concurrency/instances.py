@@ -1,7 +1,5 @@
 """A weak set of the objects of a class, for code that visits all of them while other native threads create more."""
 
-from __future__ import annotations
-
 import weakref
 
 

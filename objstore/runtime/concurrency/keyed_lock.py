@@ -4,8 +4,6 @@ A caller acquires the key before it takes a lock that other processes see (flock
 polls for a file lock that another green thread of the same process holds.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from objstore.core.errors import LockTimeout

@@ -8,8 +8,6 @@ throttled or busy. The rest counts at the thread's speed (host/thread_speed.py),
 this machine. An idle machine loses no time. See doc/decisions/0078-running-time.md.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import threading

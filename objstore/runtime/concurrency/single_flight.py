@@ -1,7 +1,5 @@
 """Request coalescing: of concurrent calls with the same key, the first does the work and the rest share its result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.runtime import green

@@ -5,8 +5,6 @@ can wait indefinitely. A daemon's pass and a peer's replicator must not wait wit
 green thread, which keeps its locks and descriptors until the write ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import cast
 

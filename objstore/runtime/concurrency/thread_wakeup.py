@@ -5,8 +5,6 @@ SimpleQueue.put() and Lock.release(), the two switch back and forth, and a job a
 The calls in this module release the GIL first, and need two.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import weakref

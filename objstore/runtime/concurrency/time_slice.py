@@ -1,7 +1,5 @@
 """Cooperative time slicing: long computations in the hub's thread yield regularly to other green threads."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Callable, Sequence

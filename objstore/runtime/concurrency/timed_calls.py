@@ -1,7 +1,5 @@
 """Concurrent calls in native threads, with a timeout after which the stalled calls are abandoned."""
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

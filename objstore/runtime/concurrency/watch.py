@@ -9,8 +9,6 @@ Because of edge triggering, the caller must try the operation first, wait only i
 wakeup may be spurious: an edge that arrives without a waiter is remembered, and ends the next wait immediately.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import os

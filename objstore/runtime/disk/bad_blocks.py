@@ -4,8 +4,6 @@ A page is bad if several reads of it fail with EIO. Many such pages in one read 
 cable, which is no evidence about the data, so that error is raised.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 

@@ -6,8 +6,6 @@ A deletion must write before it frees anything. The reserve keeps only the store
 ballast is given up in pieces and only for deletions, because the other program may take whatever becomes free.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 It uses openat2 with RESOLVE_CACHED, which requires Linux 5.12. On other kernels, no path is ever found in the cache.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

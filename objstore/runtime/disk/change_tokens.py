@@ -8,8 +8,6 @@ A directory that changed within the last second has no token (UNSTABLE): file sy
 and two changes within one tick leave the same ctime.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 import zlib

@@ -1,7 +1,5 @@
 """A bounded list of the hashes that have damage markers on a drive (damage_markers.py), for reports on its health."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from pathlib import Path

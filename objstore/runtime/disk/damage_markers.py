@@ -8,8 +8,6 @@ later write of the same name, or when an operator accepts the loss. Empty direct
 pays for one failed lookup. Earlier releases and Swift ignore the directory.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -16,8 +16,6 @@ All of these methods raise DeviceUnavailable while the drive is out of service. 
 function directly. They take the name of a drive or, without `root`, its absolute path.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress

@@ -7,8 +7,6 @@ An unmounted drive must never be written to. Data in the empty mount point would
 hidden when the drive is mounted again. See doc/formats/names.md.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The names of the disks below a drive, which show whether two drives would fail together (core/disks.py)."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -3,8 +3,6 @@
 A drive can vanish between a request's check and its write. A new folder in its place would pass for an empty drive.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 

@@ -4,8 +4,6 @@ A server or daemon builds its components inside guarding(). Each component that 
 obtains the guard in its constructor and keeps it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -21,8 +21,6 @@ Each process has its own breakers. Time is counted in ticks of the hub, at the s
 that was stopped or starved does not blame its drives. See doc/decisions/0008-syncs-and-short-work.md.
 """
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

@@ -8,8 +8,6 @@ absent can be any number of states behind. A drive without a record is new, or w
 release, so only its data shows its layout.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

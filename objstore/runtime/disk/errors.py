@@ -4,8 +4,6 @@ The server then responds with 507, and its callers use another drive. Other OSEr
 open files, are not caused by the drive and pass unchanged. See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterator

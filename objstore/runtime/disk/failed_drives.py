@@ -7,8 +7,6 @@ that is not rewritten expires, so one that a killed process left behind does no 
 metrics read these files, and so can name a hung drive without touching it.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import suppress

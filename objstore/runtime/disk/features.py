@@ -3,8 +3,6 @@
 FUSE, network and foreign file systems lack some of them. Without a trial, that would show only when a request fails.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import mmap

@@ -4,8 +4,6 @@ A finalizer runs in whichever thread drops the last reference. That can be the e
 an exception whose traceback refers to an open file.
 """
 
-from __future__ import annotations
-
 import _thread
 from collections.abc import Callable
 from contextlib import suppress

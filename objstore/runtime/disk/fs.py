@@ -7,8 +7,6 @@ unchanged. There are exceptions: SQLite writes its own files, and db/pending/ op
 A method with `durable` in its name also syncs the directory, because a rename alone can be lost in a power failure.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import fcntl

@@ -4,8 +4,6 @@ A thread unblocks the hub before it waits for a sync, a lock or data that is not
 together.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

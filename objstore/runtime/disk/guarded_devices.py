@@ -7,8 +7,6 @@ The checks of Devices.path() can block on the drive, so they run in one of its t
 hub verifies only that the drive's directory is unchanged, which a local file system serves from memory.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

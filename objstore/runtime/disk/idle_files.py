@@ -1,7 +1,5 @@
 """Closes the files that a process keeps open on a drive but no longer uses, so that the drive can be unmounted."""
 
-from __future__ import annotations
-
 import threading
 import time
 import weakref

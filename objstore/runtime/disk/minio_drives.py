@@ -1,7 +1,5 @@
 """Recognizes a drive that MinIO has formatted, and one whose data objstore moves. See doc/formats/takeover.md."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Inspection of a directory that has one subdirectory for each partition, as databases and the file engine do."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection
 from contextlib import suppress

@@ -9,8 +9,6 @@ that no write has reached thus differs from a zeroed one, and from anything that
 See doc/formats/packed.md.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 

@@ -5,8 +5,6 @@ spends most of its time seeking. A file that has made its reader wait for a seek
 a time. Other files are left to the kernel, because requested pages cost three times as much CPU time.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import suppress

@@ -5,8 +5,6 @@ Hosts widen them without being asked: Kubernetes applies `fsGroup` to a whole vo
 Docker Desktop show one mode for all files.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

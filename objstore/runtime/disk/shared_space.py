@@ -3,8 +3,6 @@
 Device numbers do not tell: each subvolume of Btrfs and each dataset of ZFS has its own.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -10,8 +10,6 @@ A page with a wrong checksum raises SQLITE_IOERR_DATA. Any SQLite can write to s
 they were. The header then names another writer, and the file is marked as having no checksums instead of being damaged.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import traceback

@@ -5,8 +5,6 @@ says the same a second time, so that damage to that byte cannot switch the verif
 the SQLite that added the checksums, and every writer leaves its own version at byte 96.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import NamedTuple
 

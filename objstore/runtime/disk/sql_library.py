@@ -4,8 +4,6 @@ APSW holds the GIL in sqlite3_close(), which can write and sync a checkpoint, an
 process. One slow drive would then stop every thread, including the event loop.
 """
 
-from __future__ import annotations
-
 import ctypes
 from contextlib import closing, suppress
 

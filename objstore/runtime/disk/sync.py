@@ -5,8 +5,6 @@ Synced one after the other, each needs its own. If the kernel is older than 4.18
 sequentially.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

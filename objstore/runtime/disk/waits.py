@@ -1,7 +1,5 @@
 """The two measures by which a thread can tell that it has waited for a drive."""
 
-from __future__ import annotations
-
 import resource
 from time import monotonic, process_time
 

@@ -6,8 +6,6 @@
 Reading a time needs no I/O, even if the recon cache is on a sleeping drive.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import suppress

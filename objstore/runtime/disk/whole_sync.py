@@ -1,7 +1,5 @@
 """Makes everything on a file system durable at once, which costs less than a sync of each of many files and folders."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 from collections.abc import Iterable

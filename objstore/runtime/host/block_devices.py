@@ -3,8 +3,6 @@
 The sources are those of lsblk, which container images often lack. No privileges are needed.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

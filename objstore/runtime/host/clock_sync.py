@@ -3,8 +3,6 @@
 The kernel receives the status from chrony, ntpd or systemd-timesyncd. No network request is made.
 """
 
-from __future__ import annotations
-
 import ctypes
 
 _TIME_ERROR = 5

@@ -3,8 +3,6 @@
 conda's Python is built for old kernels and C libraries, and lacks these functions wherever it runs.
 """
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 import os

@@ -7,8 +7,6 @@ A line starts with its time in one of three formats:
     [12345.678901] …                                   the kernel's ring buffer, in seconds since boot
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

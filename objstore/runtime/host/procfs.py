@@ -1,7 +1,5 @@
 """The memory, load, sockets and mounts of this host, read from /proc. See proc(5)."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import NamedTuple

@@ -5,8 +5,6 @@ that waits for another one hardly runs, but each time that it wakes up it shows 
 Without these counters, the speed is always 1. See doc/decisions/0078-running-time.md.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import threading

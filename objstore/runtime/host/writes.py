@@ -4,8 +4,6 @@ write() and pwrite() may take only a part of the data, for example when the driv
 report that only through their result. tests/unit/test_checked_writes.py keeps other modules from calling them.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 

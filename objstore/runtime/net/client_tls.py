@@ -9,8 +9,6 @@ as conda-forge's has its own bundle there, which lacks what an administrator add
 The package truststore is no help: on Linux it prefers those paths too.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 from collections.abc import Iterator

@@ -8,8 +8,6 @@ fits into a datagram.
 Source: RFC 1035 4.1, 3.3.1; RFC 5452 4 (forged responses).
 """
 
-from __future__ import annotations
-
 import _socket
 from collections.abc import Sequence
 from dataclasses import dataclass

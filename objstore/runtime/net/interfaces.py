@@ -5,8 +5,6 @@ come from the kernel: SIOCGIFADDR on each interface for IPv4, and /proc/net/if_i
 of an interface is then not found.
 """
 
-from __future__ import annotations
-
 import fcntl
 import ipaddress
 import socket

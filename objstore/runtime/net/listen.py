@@ -4,8 +4,6 @@ SO_REUSEADDR is set, so that a restart does not wait for old connections to expi
 closing such a socket resets the connections in its accept queue.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

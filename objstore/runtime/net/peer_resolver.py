@@ -6,8 +6,6 @@ request that is meant for another one (wire/identity.py). One lookup runs for ea
 that is down cannot occupy all threads.
 """
 
-from __future__ import annotations
-
 import _socket
 import math
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Names are resolved in native threads, because the C library's resolver would blo
 a share of the connection timeout, so that an unresponsive host cannot use up the time that the next address needs.
 """
 
-from __future__ import annotations
-
 import _socket
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The certificate of a TLS listener: loading it, and reading its host names and period of validity."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import re

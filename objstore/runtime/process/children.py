@@ -4,8 +4,6 @@ This is for commands that exit when all children have finished, such as `--once`
 Long-running processes use a Supervisor instead. The calling process must not have a hub yet.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

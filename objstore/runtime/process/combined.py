@@ -8,8 +8,6 @@ A guest may belong to another node than the host. The supervisor stops such a gu
 that runs only the other programs, so they must tolerate a restart at any time, and must not listen on an address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -10,8 +10,6 @@ path may be longer. If the file system is full or has no socket files, the socke
 instead. Any user can take or reach such a name, so each end checks the user of the other.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import os

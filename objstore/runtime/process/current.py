@@ -3,8 +3,6 @@
 This is the only module that imports setproctitle.
 """
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import os

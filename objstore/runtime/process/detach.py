@@ -4,8 +4,6 @@ The child sends lines for the terminal to its parent through a pipe. The last li
 dies without sending one, the parent reports that.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

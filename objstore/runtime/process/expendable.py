@@ -4,8 +4,6 @@ A process cannot exit while one of its threads waits for a hung drive, not even 
 A command therefore inspects drives in a grandchild, which holds none of the command's descriptors.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import threading

@@ -4,8 +4,6 @@ Importing leaves thousands of small free blocks between objects that live for ev
 there, and copy a whole page for each. Once the gaps are taken, it packs them into new pages.
 """
 
-from __future__ import annotations
-
 import ctypes
 from array import array
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The caches that a worker shrinks every few seconds, so that it does not keep what its busiest moment needed."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from objstore.runtime.concurrency.instances import Instances

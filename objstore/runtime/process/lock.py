@@ -4,8 +4,6 @@ It is a POSIX record lock, which children do not inherit. A worker that is still
 supervisor.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from pathlib import Path

@@ -7,8 +7,6 @@ A file holds the pid of the process that supervises the others. After a reboot, 
 process is therefore accepted only if its command line names the server and its configuration.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Both priorities belong to a thread, and are inherited by the threads and child p
 must therefore be set before any of those exist. See setpriority(2) and ioprio_set(2).
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import platform

@@ -4,8 +4,6 @@ WSGI has no such event, and filters hide the application from its server. The ap
 while it is being built.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar

@@ -23,8 +23,6 @@ have ended.
 However the parent ends, the kernel kills its children (PR_SET_PDEATHSIG).
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import selectors

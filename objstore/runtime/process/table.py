@@ -4,8 +4,6 @@ The table is read from /proc. A pid can be reused before the caller acts on it. 
 opens a pidfd first, then verifies the process, and then signals through the pidfd.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Callable, Iterable, Mapping

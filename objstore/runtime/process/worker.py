@@ -4,8 +4,6 @@ A Program's run() is called in a new child, before a hub exists there. It builds
 and serves until worker.wait_for_stop() returns. It then drains its requests and returns.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

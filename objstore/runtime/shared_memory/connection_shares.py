@@ -4,8 +4,6 @@ The workers accept from one socket, and the first to wake up tends to take a who
 for a long time, so one worker would then be saturated while another is idle.
 """
 
-from __future__ import annotations
-
 import mmap
 
 DEFER_S = 0.02

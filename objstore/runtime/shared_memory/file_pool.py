@@ -1,7 +1,5 @@
 """A pool of files in memory (memory_file.py), which are reused because new pages cost more than filling them."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

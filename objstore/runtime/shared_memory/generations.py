@@ -9,8 +9,6 @@ A bump stores a token that has never been used, instead of adding one, because c
 Slots are aligned and eight bytes wide, so a reader sees either the old token or the new one.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import time

@@ -4,8 +4,6 @@ The other process opens it through /proc, so the kernel decides whether it may. 
 the intended one, and not whatever a process with the same pid has open on another machine or in another container.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import re

@@ -4,8 +4,6 @@ Nothing is locked, so that a stopped worker cannot block the others. If two work
 fraction of a microsecond, one charge is lost. Each value is aligned and eight bytes wide.
 """
 
-from __future__ import annotations
-
 import hashlib
 import mmap
 import zlib

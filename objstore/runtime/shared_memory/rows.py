@@ -8,8 +8,6 @@ Each value is an aligned double, so a reader sees either the old or the new valu
 a row, so additions need no lock.
 """
 
-from __future__ import annotations
-
 import fcntl
 import mmap
 import time

@@ -9,8 +9,6 @@ Sources: https://prometheus.io/docs/instrumenting/exposition_formats/ and, for n
 https://prometheus.io/docs/practices/naming/
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal

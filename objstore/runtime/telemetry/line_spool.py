@@ -6,8 +6,6 @@ Appending takes a lock on the directory. A full segment is followed by a new one
 Readers take no lock, and learn from the numbers how many lines they have missed. All methods block, and raise OSError.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -12,8 +12,6 @@ If the pipe is full or closed, a process appends its lines to its usual log file
 and on standard error. It returns to the pipe when the collector has caught up.
 """
 
-from __future__ import annotations
-
 import fcntl
 import logging
 import os

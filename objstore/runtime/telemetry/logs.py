@@ -8,8 +8,6 @@ message is written as \\n, so that a client cannot forge a line.
 A supervisor can select JSON, or standard output (log_stream.py), for itself and all its children with using().
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import logging

@@ -13,8 +13,6 @@ threads that switch in the middle of a call are charged for each other's time. I
 slower.
 """
 
-from __future__ import annotations
-
 import pstats
 import signal
 from collections.abc import Iterator

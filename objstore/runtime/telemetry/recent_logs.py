@@ -4,8 +4,6 @@ The collector (log_stream.py) only queues each line. A thread writes them, so th
 standard output. Lines that cannot be written are dropped.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections import deque

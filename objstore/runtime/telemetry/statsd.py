@@ -8,8 +8,6 @@ it immediately or no server listens, so that requests never depend on monitoring
 If no server is configured, callers hold None instead of a Statsd, and check only for that.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import socket

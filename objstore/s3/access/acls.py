@@ -4,8 +4,6 @@ A bucket has one ACL for both APIs. Write grants, which the Swift API can expres
 An ACL that is set through the Swift API replaces one that was set here.
 """
 
-from __future__ import annotations
-
 from objstore.authz.admission import VersionEffect, VersionState
 from objstore.authz.bucket_access import ENFORCED, OBJECT_ACL, OLD_ACL, BucketAccess, object_grants
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, has_swift_only_readers

@@ -1,7 +1,5 @@
 """The initial ACL, owner and public access block of new buckets and objects."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.authz.admission import VersionEffect, VersionState

@@ -1,7 +1,5 @@
 """Bucket policies: PutBucketPolicy, GetBucketPolicy, DeleteBucketPolicy and GetBucketPolicyStatus."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.authz.access_keys import UserDirectoryUnavailable

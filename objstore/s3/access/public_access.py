@@ -1,7 +1,5 @@
 """The Put, Get and Delete operations for a bucket's public access block and for its ownership controls."""
 
-from __future__ import annotations
-
 from objstore.authz.bucket_access import BLOCK, BLOCKS, ENFORCED, NO_BLOCKS, OWNERSHIP, OWNERSHIPS
 from objstore.http.s3_documents import document, text_in
 from objstore.http.status import HTTPStatus

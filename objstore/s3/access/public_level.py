@@ -5,8 +5,6 @@ through other statements or through its ACLs, so setting a level removes those o
 ACL entries for particular users are kept. Every step is an ordinary request with the caller's own permissions.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, Protocol

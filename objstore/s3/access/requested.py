@@ -1,7 +1,5 @@
 """Parsing and rendering of ACLs. A request specifies an ACL by a canned name, by grant headers or by an XML body."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from xml.etree.ElementTree import Element

@@ -1,7 +1,5 @@
 """Reading and storing a bucket's access settings, which are system metadata of its container."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.authz.bucket_access import ACL, BLOCK_PUBLIC_ACLS, BucketAccess, bucket_access

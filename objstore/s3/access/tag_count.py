@@ -1,7 +1,5 @@
 """The permission to see x-amz-tagging-count in the response to GetObject or HeadObject."""
 
-from __future__ import annotations
-
 from objstore.authz.check import caller_has_policies
 from objstore.authz.operation import S3Request
 from objstore.http.wsgi.environ import S3_REQUEST

@@ -4,8 +4,6 @@ A bucket is shown if some listing of it would be allowed. The candidates come fr
 policies, and each is evaluated like a real request, so that every Deny, boundary and session policy applies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import islice, product

@@ -4,8 +4,6 @@ No operation runs for a signed request until its signature has been verified. Th
 claims about it are kept in a Payload, which checks them while the operation reads.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

@@ -4,8 +4,6 @@ A signature is still accepted if it matches the request as the client has probab
 no operation reads any of their headers, so the request has the same effect in every variant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from itertools import islice, product
 from typing import Any

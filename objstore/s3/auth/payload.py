@@ -7,8 +7,6 @@ at the end. The proxy requests that result before it commits anything (BEFORE_CO
 Source: docs.aws.amazon.com/AmazonS3/latest/API/sigv4-streaming.html and sigv4-streaming-trailers.html.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

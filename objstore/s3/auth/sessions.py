@@ -12,8 +12,6 @@ temporary credentials at once. The id and the secret are derived from the token 
 doc/decisions/0006-tokens.md gives the reasons.
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import json

@@ -6,8 +6,6 @@ newer than version 2. A URL is therefore accepted only for an operation on an ob
 Source: docs.aws.amazon.com/AmazonS3/latest/userguide/RESTAuthentication.html.
 """
 
-from __future__ import annotations
-
 import hmac
 from base64 import b64encode
 from collections.abc import Mapping, MutableMapping

@@ -8,8 +8,6 @@ whatever encoding the client used.
 Source: docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-authenticating-requests.html.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, MutableMapping
 from email.utils import parsedate_to_datetime

@@ -4,8 +4,6 @@ The signature can be verified only with that hash, and no operation runs before.
 sender is still unknown then, so the memory for such bodies is bounded.
 """
 
-from __future__ import annotations
-
 import hashlib
 
 from objstore.http.wsgi.environ import Environ

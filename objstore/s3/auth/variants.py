@@ -3,8 +3,6 @@
 Each variant stands for a request with the same meaning, so a signature that matches one authorizes nothing else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 

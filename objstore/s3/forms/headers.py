@@ -3,8 +3,6 @@
 Every x-amz-* or x-minio-* field becomes the header of that name, so a form supports and refuses what PutObject does.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -9,8 +9,6 @@ or metadata that its signer did not allow.
 Source: docs.aws.amazon.com/AmazonS3/latest/API/sigv4-HTTPPOSTConstructPolicy.html.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64decode

@@ -4,8 +4,6 @@ The file is the part named `file`. The fields must precede it, and later ones ar
 content counts towards FIELDS_BYTES_MAX, because it is read before the client is authenticated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.http.body import RequestBody

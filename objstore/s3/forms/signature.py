@@ -3,8 +3,6 @@
 Source: docs.aws.amazon.com/AmazonS3/latest/API/sigv4-authentication-HTTPPOST.html.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core import s3_signing

@@ -6,8 +6,6 @@ quotas and every other rule of PutObject therefore apply without further code.
 Source: docs.aws.amazon.com/AmazonS3/latest/API/RESTObjectPOST.html.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import chain
 from urllib.parse import quote, urlencode, urlsplit

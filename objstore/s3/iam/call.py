@@ -4,8 +4,6 @@ An action authorizes itself, because the ARN of its resource has a path that onl
 neither stores nor returns anything for an action that has not done so.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from bisect import bisect_right

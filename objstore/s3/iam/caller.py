@@ -1,7 +1,5 @@
 """The authenticated caller of an IAM or STS action, and the decision of the caller's identity policies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

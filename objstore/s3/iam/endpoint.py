@@ -4,8 +4,6 @@ POST /                 signed for the service iam; acts on the signer's account
 POST /v1/ACCOUNT?iam   with a token, for the commands, the console and Keystone users
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The parts of IAM that the s3api filter holds, and its handling of requests of the Swift API."""
 
-from __future__ import annotations
-
 from objstore.config.errors import ConfigError, with_location
 from objstore.config.settings import SettingProblem
 from objstore.core.errors import InvalidName

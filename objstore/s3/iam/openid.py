@@ -7,8 +7,6 @@ ignored.
 Sources: OpenID Connect Core 1.0, section 3.1.3.7, and OpenID Connect Discovery 1.0, section 4.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """AWS's query protocol, which IAM and STS share: a form in the request, and XML in the response."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime

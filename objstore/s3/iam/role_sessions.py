@@ -4,8 +4,6 @@ A session is sealed with the role's own secret, so it ends when the role is dele
 role has at the time of each request. Every function raises QueryRefused and UserDirectoryUnavailable.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

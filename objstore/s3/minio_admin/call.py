@@ -1,7 +1,5 @@
 """The context of one request of the admin API, and the decision whether its caller may perform an action."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import NamedTuple

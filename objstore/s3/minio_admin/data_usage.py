@@ -1,7 +1,5 @@
 """The usage of the buckets in the caller's account, which `mc stat BUCKET` reads from the route `datausageinfo`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import astuple, dataclass
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 METHOD /minio/admin/v3/ROUTE        signed like an S3 request, together with its body
 """
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Finds the entries of an IAM directory by MinIO's names, in which case matters. Functions raise AdminRefused."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.authz.iam.directory import USER, IamDirectory, IamEntry, IamIdentity

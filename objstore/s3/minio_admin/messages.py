@@ -1,7 +1,5 @@
 """The JSON of requests, responses and errors, and its encryption with the caller's secret key."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Policies, which are IAM's managed policies, and their attachment to users and groups."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from typing import Any

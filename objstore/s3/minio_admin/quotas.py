@@ -1,7 +1,5 @@
 """The quotas of the buckets in the caller's account, which the filter container_quotas enforces."""
 
-from __future__ import annotations
-
 from objstore.core.names import wsgi_of
 from objstore.core.quota import is_settable, limit_of
 from objstore.http.status import HTTPStatus

@@ -4,8 +4,6 @@ A target of this API connects one bucket with one remote bucket, with the caller
 cluster administrator may name any address. Other callers need a target of the operator's with the same address.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The routes of the admin API, and this store's equivalents of those that it refuses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -3,8 +3,6 @@
 The first has the usage of the caller's account, and for a cluster administrator the nodes and their drives.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 

@@ -5,8 +5,6 @@ OWNER+keys, and has every permission in the account. They therefore never admini
 has one root user, an owner's listings include the service accounts of the other owners.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import datetime

@@ -4,8 +4,6 @@ Each record becomes a JSON object in MinIO's format. A record has no headers and
 lacks are shown in place of the headers. A space is sent after each poll, which detects a client that has gone.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -1,7 +1,5 @@
 """Users and groups. A user is an IAM user with a chosen access key that has the user's name."""
 
-from __future__ import annotations
-
 import re
 
 from objstore.authz.iam.chosen_keys import CHOSEN_ID_RULE, is_chosen_id

@@ -6,8 +6,6 @@ A webhook is an event target in MinIO's format whose name is the ID. A disabled 
 address. Only cluster administrators may use these routes, because a target makes the nodes connect to any address.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

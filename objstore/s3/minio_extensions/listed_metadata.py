@@ -4,8 +4,6 @@ The rows of a listing have neither, so each object is read with HeadObject and G
 shows exactly what these operations show to the same client, and leaves out what they refuse.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

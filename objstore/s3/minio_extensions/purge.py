@@ -5,8 +5,6 @@ these deletions, and deletes nothing if one would be refused. The current versio
 interrupted purge never makes an older one current.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from itertools import groupby

@@ -4,8 +4,6 @@ The archive is verified as a whole first (staging.py). Each file is then stored 
 first failure ends the extraction, and the stored files stay. If two files have the same name, the later one wins.
 """
 
-from __future__ import annotations
-
 import posixpath
 import time
 from collections.abc import Iterator, Mapping

@@ -5,8 +5,6 @@ It is therefore stored as the only part of a multipart upload that is never comp
 write the request's key, counts towards quotas, and is encrypted like an object.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ MinIO's clients report success if a store ignores one of them. Every name that b
 unless the tables here have an operation for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """GetObjectAttributes, which reports an object's ETag, checksum, parts, storage class and size."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

@@ -3,8 +3,6 @@
 The encryption filter validates the configuration when it is stored, and applies it to the writes of both APIs.
 """
 
-from __future__ import annotations
-
 from objstore.core.encryption import (
     BUCKET_SYSMETA,
     ENCRYPTS_ALL,

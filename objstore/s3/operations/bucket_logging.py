@@ -4,8 +4,6 @@ The logs are stored with the system's rights. The target must therefore be in th
 who chooses it must be allowed to store objects there.
 """
 
-from __future__ import annotations
-
 import time
 from xml.etree.ElementTree import Element
 

@@ -1,7 +1,5 @@
 """ListBuckets, CreateBucket, HeadBucket, DeleteBucket and GetBucketLocation."""
 
-from __future__ import annotations
-
 import re
 
 from objstore.authz.access_keys import UserDirectoryUnavailable

@@ -9,8 +9,6 @@ PUT ?s3=bucket                    CreateBucket, unless the bucket exists. X-Stor
 PUT ?s3=removalCheck              Reports whether a recursive deletion would be refused (removal_check.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from xml.etree.ElementTree import Element

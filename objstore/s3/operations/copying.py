@@ -1,7 +1,5 @@
 """CopyObject. The Swift API performs the copy, with the client's permissions on both the source and the target."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -4,8 +4,6 @@ The rules are in s3/protocol/cors_rules.py. Where no bucket has any, the setting
 of the Swift API get their CORS headers from the container's metadata instead (proxy/handlers/cors.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import cast
 

@@ -1,7 +1,5 @@
 """DeleteObject and DeleteObjects. Both delete objects and versions through remove()."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ The container-lifecycle daemon applies the rules (container/passes/lifecycle/), 
 responses.
 """
 
-from __future__ import annotations
-
 import os
 
 from objstore.core.lifecycle.rules import (

@@ -4,8 +4,6 @@ The container server selects the page, wherever in the bucket it begins. A page 
 builds one string per row and makes as few calls as possible.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, urlsafe_b64encode
 from binascii import Error as NotBase64

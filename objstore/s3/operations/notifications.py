@@ -3,8 +3,6 @@
 object_layer/events.py queues the events, and container/passes/notify/ delivers them.
 """
 
-from __future__ import annotations
-
 import os
 
 from objstore.core.events.rules import NOTIFICATIONS, dump_notification_rules, stored_notification_rules

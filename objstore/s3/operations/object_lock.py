@@ -3,8 +3,6 @@
 This layer only translates. The object layer and the proxy enforce locks (doc/decisions/0034-object-lock.md).
 """
 
-from __future__ import annotations
-
 import time
 
 from objstore.authz.object_lock import LOCK_CHANGE

@@ -1,7 +1,5 @@
 """GetObject, HeadObject and PutObject."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace

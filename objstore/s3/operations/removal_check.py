@@ -7,8 +7,6 @@ doc/formats/console.md describes.
 A snapshot, a lock or a policy that is added after the check still protects its objects, and stops the deletion there.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

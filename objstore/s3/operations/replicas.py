@@ -4,8 +4,6 @@ Each entry is authorized for its key, and then passes the quota filters as one r
 multipart object arrives as an upload of this cluster, so a manifest can name only the parts that came with it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

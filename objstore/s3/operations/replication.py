@@ -1,7 +1,5 @@
 """The operations for a bucket's replication rules, and the list of the targets that its rules may name."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator, Mapping

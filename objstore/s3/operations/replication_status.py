@@ -9,8 +9,6 @@
 The last three are MinIO's, and have its JSON.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The operations that manage the snapshots of a bucket. They extend S3, and doc/formats/objects.md describes them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.core.errors import BadRequest

@@ -13,8 +13,6 @@ StorageAccount of the result.
 Source: docs.aws.amazon.com/STS/latest/APIReference/
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 

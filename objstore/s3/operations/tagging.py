@@ -1,7 +1,5 @@
 """The Get, Put and Delete operations for the tags of objects and buckets."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.authz.operation import tag_values

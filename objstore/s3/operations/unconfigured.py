@@ -4,8 +4,6 @@ Terraform and other tools read all of them after every change. As in S3, the res
 an empty document for others. Requests to set or delete them have no operation and are refused (s3/routes.py).
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from objstore.http.s3_documents import Content, document

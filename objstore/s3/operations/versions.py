@@ -4,8 +4,6 @@ The object layer merges the container's listing and that of its versions into on
 page begins (object_layer/listings.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from urllib.parse import unquote
 

@@ -6,8 +6,6 @@ The response has one line of JSON for each event, and does not end while the cli
 it ends. A listener on all buckets must be allowed to list them, and gets the events of those on which it may listen.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterator, Sequence

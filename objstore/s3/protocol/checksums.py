@@ -5,8 +5,6 @@ object's system metadata: `crc32c=yZRlqg==; type=FULL_OBJECT`. A FULL_OBJECT che
 COMPOSITE checksum covers the checksums of the parts, and ends in `-` and the number of parts.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from binascii import Error as NotBase64
 from collections.abc import Mapping, MutableMapping

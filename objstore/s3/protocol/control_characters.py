@@ -10,8 +10,6 @@ substitutes while a document is parsed:
 The substitutes are U+FDD0 to U+FDEF, 32 code points that Unicode reserves for such internal uses.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -7,8 +7,6 @@ The first matching rule applies. The rules are stored as JSON, under the element
 Source: docs.aws.amazon.com/AmazonS3/latest/userguide/ManageCorsUsing.html
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 http/s3_documents.py has the syntax, which the S3 client needs too. The API's modules import it through this one.
 """
 
-from __future__ import annotations
-
 from xml.etree.ElementTree import Element
 
 from objstore.http.s3_documents import (

@@ -1,7 +1,5 @@
 """The XML document of a bucket's default encryption, for the S3 API and for its client. The module is pure."""
 
-from __future__ import annotations
-
 from xml.etree.ElementTree import Element
 
 from objstore.core.encryption import SSE_C, SSE_KMS, SSE_S3, BucketEncryption, ObjectEncryption, is_key_id

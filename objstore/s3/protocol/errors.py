@@ -4,8 +4,6 @@ An operation raises S3Error(CODE, "explanation"), and the filter turns it into t
 those of docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.errors import STORE_FULL, DomainError

@@ -5,8 +5,6 @@ Swift's own S3 API keeps it, and as s3_etag in listing rows. A large object of t
 that is not the MD5 of its body. Clients would mistake it for one, so `-N` is appended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.core.http.headers import environ_key

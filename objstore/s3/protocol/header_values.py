@@ -5,8 +5,6 @@ change the operation, the object or the version, or would weaken a condition, a 
 request is refused instead. Signatures cover the headers as they were sent, so they are verified first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, MutableMapping
 from typing import Any
 

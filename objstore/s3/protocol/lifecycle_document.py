@@ -3,8 +3,6 @@
 The limits are those of docs.aws.amazon.com/AmazonS3/latest/API/API_LifecycleRule.html.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The XML documents and the headers of object lock. The module is pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from xml.etree.ElementTree import Element

@@ -4,8 +4,6 @@ x-amz-meta-… corresponds to X-Object-Meta-…, and an underscore in its name i
 Values are WSGI strings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

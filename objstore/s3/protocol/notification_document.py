@@ -3,8 +3,6 @@
 See docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketNotificationConfiguration.html.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from itertools import combinations
 from xml.etree.ElementTree import Element

@@ -7,8 +7,6 @@ A presigned URL carries headers as parameters (`x-amz-acl=public-read`). merge_h
 the signature is verified, so no later code needs to know where a header came from.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, MutableMapping
 from typing import Any, NamedTuple
 from urllib.parse import unquote_to_bytes

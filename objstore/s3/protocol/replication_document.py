@@ -6,8 +6,6 @@ The limits are those of docs.aws.amazon.com/AmazonS3/latest/API/API_ReplicationR
     arn:aws:s3:::BUCKET                     The target is the last word of Role, or else the bucket's only one.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable

@@ -4,8 +4,6 @@ A page has a thousand rows or more, and Python code that runs for each row costs
 Wherever possible, one call therefore reads or writes a whole column.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from string import ascii_letters, digits, punctuation
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ not know. A schema maps the name of each child to its own schema. A name ends in
 tests/clients/test_s3_model.py compares the schemas with AWS's model.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

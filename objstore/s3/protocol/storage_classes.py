@@ -4,8 +4,6 @@ A class other than STANDARD is kept in the object's system metadata, and as a pa
 listing reads no object. The proxy places the body if the class has a policy (core/stubs.py). Otherwise it is a label.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

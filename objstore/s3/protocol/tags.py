@@ -8,8 +8,6 @@ A tag set is encoded as in the header x-amz-tagging, `project=moon&owner=Jos%C3%
 The limits are those of docs.aws.amazon.com/AmazonS3/latest/userguide/object-tagging.html and API_control_S3Tag.html.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Iterable, Mapping
 from urllib.parse import parse_qsl, quote

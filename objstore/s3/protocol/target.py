@@ -4,8 +4,6 @@ Both APIs and some other endpoints share one port. A bucket may have the name of
 paths for unsigned requests.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import NamedTuple

@@ -8,8 +8,6 @@ It is the time at which the body was written. Tags, ACLs, locks and the Swift AP
 which moves only the Swift API's Last-Modified.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from objstore.core.http.conditional import parse_http_date

@@ -3,8 +3,6 @@
 The document is also the stored form. Source: docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketWebsite.html.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from urllib.parse import quote

@@ -3,8 +3,6 @@
 The URL that GetBucketWebsite reports is not enough, because a forwarded request does not have the browser's port.
 """
 
-from __future__ import annotations
-
 from objstore.http.s3_documents import document
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import S3_REQUEST, WSGIApp

@@ -7,8 +7,6 @@ signed URL therefore cannot place another bucket's page on the origin of this si
 Source: docs.aws.amazon.com/AmazonS3/latest/userguide/WebsiteEndpoints.html.
 """
 
-from __future__ import annotations
-
 from html import escape
 from urllib.parse import quote
 

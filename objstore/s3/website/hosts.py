@@ -4,8 +4,6 @@ Only the operator's settings decide this. If a bucket's name could, any user cou
 creating a bucket with that name (doc/decisions/0038-website-hosts.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """PutBucketWebsite, GetBucketWebsite and DeleteBucketWebsite."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import lru_cache

@@ -4,8 +4,6 @@ A reader derives the directory from the name. The auditor starts from the direct
 things that it verifies. These functions must run in a native thread of the drive.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 

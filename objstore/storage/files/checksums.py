@@ -8,8 +8,6 @@ Other software ignores the attribute. It takes the side file for a leftover of r
 eventually removes. See doc/decisions/0049-block-checksums.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

@@ -5,8 +5,6 @@ reports as obsolete are removed immediately. Tombstones, POSTs without data and 
 they are old enough. A file with an unrecognized name is never removed. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import os
 
 from objstore.runtime.disk.fs import Fs

@@ -1,7 +1,5 @@
 """The engine that stores objects as files, with the layout and metadata of doc/formats/objects.md."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext

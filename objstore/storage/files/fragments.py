@@ -5,8 +5,6 @@ rename, so a crash leaves the version either prepared or committed. The older ve
 durable.
 """
 
-from __future__ import annotations
-
 import os
 import uuid
 from collections.abc import Callable, Iterator

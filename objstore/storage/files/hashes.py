@@ -18,8 +18,6 @@ These invariants hold despite concurrent processes, including Swift's, and despi
    because a power failure leaves it complete, or else missing or malformed.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -1,7 +1,5 @@
 """The FormatInspector of the file engine (storage/inspection.py)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import partial

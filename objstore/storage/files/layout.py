@@ -8,8 +8,6 @@ tmp[-N]/abort-<hash>-<timestamp>           forbids to prepare or commit the frag
 tmp[-N]/staged-<hash>-<token>[.blocks]     a body that waits for its write, and its checksums (staging.py)
 """
 
-from __future__ import annotations
-
 from objstore.core.timestamp import Timestamp
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories

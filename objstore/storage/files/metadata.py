@@ -13,8 +13,6 @@ does not fit is stored in an overflow file in the hash directory, which is writt
 for a complete one.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 from collections.abc import Callable

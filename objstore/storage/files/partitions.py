@@ -3,8 +3,6 @@
 See doc/formats/names.md and doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

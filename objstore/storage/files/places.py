@@ -12,8 +12,6 @@ The drive's record (storage/drive_power.py) names the power. After it has been r
 See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator

@@ -5,8 +5,6 @@ lists the directory again, a bounded number of times. If a file's size, name or 
 the reader raises an error and the engine quarantines the object.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable

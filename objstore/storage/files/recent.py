@@ -4,8 +4,6 @@ An object is in a suffix that was invalidated before its commit (hashes.py), and
 Only a few suffixes are therefore inspected, and no object file is opened.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

@@ -5,8 +5,6 @@ places exist, as they do after Swift's relinker, the files are first linked into
 which of them are live. The functions raise OSError or LockTimeout.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress

@@ -13,8 +13,6 @@ are:
    that lock notices the removal (runtime/disk/fs.py), recreates the directory, and locks the new file.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ The functions here take paths and may block, so they must run in a native thread
 doc/formats/objects.md and doc/formats/replication.md.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable
 

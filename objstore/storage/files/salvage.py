@@ -1,7 +1,5 @@
 """Finds and reads the writes that are files (storage/salvage.py)."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from functools import partial

@@ -12,8 +12,6 @@ The scrub opens no object file. A full scrub checks the directory of every objec
 checks only the suffix directories. It detects a missing object directory, but not a file that is missing from one.
 """
 
-from __future__ import annotations
-
 import os
 
 from objstore.runtime.disk.fs import Fs

@@ -7,8 +7,6 @@ The first write takes the file itself, and the removal of the second file decide
 gets a copy, because the first has put its own metadata on the file.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from types import TracebackType

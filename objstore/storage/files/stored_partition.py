@@ -1,7 +1,5 @@
 """The StoredPartition of the file engine, which binds the functions of this package to one partition directory."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager

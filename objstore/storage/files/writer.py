@@ -15,8 +15,6 @@ The steps run in this order:
 No reader can see the write before step 5, and it may be acknowledged after step 6. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Mapping, Sequence

@@ -4,8 +4,6 @@ The contents belong to a drive's directory. As on a real drive, they are gone if
 they return with it.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The PackedObjects of the memory engine, in which every object with a small body counts as packed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

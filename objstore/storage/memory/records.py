@@ -1,7 +1,5 @@
 """The records of one object in memory, and their interpretation."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from objstore.storage import metadata_merge

@@ -1,7 +1,5 @@
 """The StoredPartition of the memory engine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

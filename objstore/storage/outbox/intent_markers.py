@@ -17,8 +17,6 @@ dead processes and sends the missing rows. In the meantime, no replica whose row
 (StoredPartition.remove_confirmed).
 """
 
-from __future__ import annotations
-
 import os
 import uuid
 from collections.abc import Iterator

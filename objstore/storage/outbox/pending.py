@@ -7,8 +7,6 @@ file and its directory are synced before the PUT is acknowledged, so the update 
 doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ holds about READ_AT_ONCE files in memory however many are waiting. It runs in na
 doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

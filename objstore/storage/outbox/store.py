@@ -1,7 +1,5 @@
 """The object server's side of the outbox. It is the same for every engine, and its calls may block on a drive."""
 
-from __future__ import annotations
-
 from functools import cached_property
 from typing import Protocol
 

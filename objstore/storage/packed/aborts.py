@@ -1,7 +1,5 @@
 """Spares the writes of a batch their separate searches for an aborted version, of which a drive seldom has any."""
 
-from __future__ import annotations
-
 import time
 
 from objstore.core.change_tokens import UNSTABLE

@@ -4,8 +4,6 @@ A packed policy does not compute the MD5 of an archive (object/handlers/put_body
 changed atomically, so the archive is written again under its name, like any upload.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from hashlib import md5
 

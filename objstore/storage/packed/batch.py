@@ -7,8 +7,6 @@ A prepared fragment is a record beside those of the older version. Its commit is
 content, so the body is written once.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

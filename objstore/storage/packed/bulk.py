@@ -1,7 +1,5 @@
 """The PackedObjects of the packed engine (storage/packing.py)."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence

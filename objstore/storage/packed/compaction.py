@@ -17,8 +17,6 @@ A step needs only as much free space as it then frees, and the log's reserve pro
 crash, a record may exist twice, and the later copy counts. A volume that is one filler is removed.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections import Counter, defaultdict

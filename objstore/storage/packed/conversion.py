@@ -5,8 +5,6 @@ readers tolerate, and the next conversion completes the move. Timestamps and vis
 replication nor a promise notices anything.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from functools import partial

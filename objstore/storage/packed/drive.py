@@ -1,7 +1,5 @@
 """One policy on one drive: its log together with its files, and the operations that concern both forms of an object."""
 
-from __future__ import annotations
-
 import errno
 import os
 import uuid

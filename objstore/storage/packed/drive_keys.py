@@ -1,7 +1,5 @@
 """The operations on whole keys of one policy on one drive (storage/keys.py has the rules)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The Engine that packs small objects, and leaves the others to the file engine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial

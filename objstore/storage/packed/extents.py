@@ -4,8 +4,6 @@ An extent is a fixed range of positions, and holds the records that begin in it.
 and it can be read without the preceding ones, because a scan finds the first record by the volume's salt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 

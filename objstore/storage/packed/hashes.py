@@ -4,8 +4,6 @@ Those of the records are computed from the index on every call, and never stored
 removes what is superseded or has reached the reclaim age.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from hashlib import md5

@@ -7,8 +7,6 @@ The head has a second name, the witness, which is a hard link beside the drive's
 directory, and so shows how much has been lost if that directory is removed or replaced with an older copy.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 from contextlib import suppress

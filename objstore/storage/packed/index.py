@@ -19,8 +19,6 @@ SQLite creates files to open a database in WAL mode, which needs free space and 
 and for occasional reads of an index that is not changing, a reader uses PassiveIndex instead.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import time

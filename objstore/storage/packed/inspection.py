@@ -1,7 +1,5 @@
 """The FormatInspector of the packed engine (storage/inspection.py). It covers the log; the files have their own."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

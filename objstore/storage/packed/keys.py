@@ -4,8 +4,6 @@ The hashes of a key's entries differ only in their ids (core/hashing.py). Its re
 index, and its files are in one suffix directory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import merge
 from itertools import groupby

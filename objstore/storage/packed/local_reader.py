@@ -1,7 +1,5 @@
 """Reads of a packed drive by a process that must not change it, such as a proxy or an inspection command."""
 
-from __future__ import annotations
-
 import errno
 import os
 import weakref

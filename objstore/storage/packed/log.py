@@ -13,8 +13,6 @@ A process that finds records beyond the head's end runs recovery first, so a cra
 The index has a lock of its own, whose holder never waits for the log's lock.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Collection, Iterator, Sequence

@@ -4,8 +4,6 @@ A write may replace a record or a file between the lookup and the read. The read
 of times. Only a failure that repeats with unchanged records is damage.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from functools import partial

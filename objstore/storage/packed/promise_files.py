@@ -8,8 +8,6 @@ The record is a filler with the object's key. Its name is the letter of the slot
 or by nothing if the slot is empty. The index and compaction therefore need not know it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import NamedTuple

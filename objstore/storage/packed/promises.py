@@ -1,7 +1,5 @@
 """The promises of a packed drive, as the holder of the log's lock reads and changes them (promise_files.py)."""
 
-from __future__ import annotations
-
 from objstore.core.errors import Promised
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_part_path

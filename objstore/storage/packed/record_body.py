@@ -5,8 +5,6 @@ therefore verifies the blocks that it touches. If they do not match, the object 
 which finds a moved record, and quarantines a damaged one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from objstore.core.http.ranges import ByteSpan

@@ -22,8 +22,6 @@ additional first header, which has the name of the second. A reader that does no
 See doc/formats/packed.md.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from collections.abc import Mapping

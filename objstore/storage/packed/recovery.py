@@ -19,8 +19,6 @@ marker tells the backfill why (storage/losses.py).
 A rebuild proceeds in steps, each of which moves the checkpoint. Any process can take the next step, also after a crash.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import nullcontext, suppress

@@ -6,8 +6,6 @@ keeps thousands of them and the index stores them as they are. An object without
 A position in a log is the number of a volume, shifted by OFFSET_BITS, plus an offset in that volume.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Collection

@@ -3,8 +3,6 @@
 The index is not used, because it may be damaged, and SQLite would write to its directory.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The StoredPartition of the packed engine: a range of the log's keys, together with the partition's directory."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ The index stores the sums as of its checkpoint, and each process adds the effect
 with the number of writes, and not with the number of objects.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

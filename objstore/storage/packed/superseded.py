@@ -9,8 +9,6 @@ superseded, so a list whose batch has failed removes nothing. The object server 
 batches (object/handlers/freeing.py), and Engine.maintain() those that a crash has left.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Sequence

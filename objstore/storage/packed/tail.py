@@ -1,7 +1,5 @@
 """The tail of a log: what the records after the index's checkpoint have changed. Each process keeps its own."""
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect, bisect_left, insort
 from collections import Counter

@@ -4,8 +4,6 @@ refresh() costs one stat() and one small read while the log is unchanged. After 
 was acknowledged before the call, and no write that is not durable.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Iterable, Sequence

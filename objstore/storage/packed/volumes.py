@@ -7,8 +7,6 @@ Only the volume with the highest number grows, and its size in the manifest is 0
 that compaction has removed from one that was lost or truncated.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """The Writer of the packed engine, which keeps an upload in memory until it turns out to be too large for a record."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import ExitStack
 from types import TracebackType

@@ -22,8 +22,6 @@ An incomplete replica of a database (db/damage.py) requests only that database. 
     < 200 as above; 409 if the server's replica is new, and 503 with X-Backend-Objstore-Damaged if it is incomplete
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from objstore.core.errors import BadRequest

@@ -14,8 +14,6 @@ and the proxy acknowledges the change only after that time. The majority that gr
 stored the change share a server, so no lease is missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import ceil
 

@@ -44,8 +44,6 @@ one (object/consistency/aborted_writes.py):
          X-Objstore-Brought: yes                          another replica has pushed it here, or is doing so
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from enum import Enum
 from typing import NamedTuple

@@ -19,8 +19,6 @@ time or a shared body. The proxy has not seen the state when the server promises
 timestamp unless every server has reported the same state.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

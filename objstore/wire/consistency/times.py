@@ -56,8 +56,6 @@ A server that supports all of this announces it in its response to OPTIONS:
     X-Objstore-Consistency: strong
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from functools import lru_cache

@@ -20,8 +20,6 @@ A server that provides no tokens never gets this request. A server that has stop
 request about the first partition. Its response then contains no tokens, and all partitions are compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from hashlib import blake2b
 from typing import NamedTuple

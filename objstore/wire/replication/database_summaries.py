@@ -15,8 +15,6 @@ The token (change_tokens.py) is in hexadecimal digits, and was taken before the 
 no summary is left out like a missing one. Other servers respond with 400.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple

@@ -21,8 +21,6 @@ them for a request for suffix hashes, and respond with another Content-Type.
     < a frame (records.py)                                   the PUT records of their small, committed fragments
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b

@@ -13,8 +13,6 @@ An object server also reports its damage markers (storage/losses.py). An account
 Swift's servers and earlier releases mistake it for another request, and respond without this Content-Type.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -31,8 +31,6 @@ A frame is a sequence of records, each of which stands for one subrequest. Integ
     …          the body
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterable, Iterator, Sequence

@@ -43,8 +43,6 @@ Without rsync, a file is sent in pieces. This is an extension; other servers ret
 See also change_tokens.py.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -13,8 +13,6 @@ A suffix has three hexadecimal digits, and a digest has 32. Responses are parsed
 change_tokens.py.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -42,8 +42,6 @@ same way, after processing all other objects, if one object could not be stored,
 copies afterwards does not assume that this one arrived.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple, Protocol

@@ -17,8 +17,6 @@ With PACKED_CONTENT_TYPE, the request names up to PACKED_PARTITIONS_MAX partitio
 engine that packs (storage/packing.py). A server whose engine does not pack responds with no summaries.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b

@@ -1,7 +1,5 @@
 """Generates the variations of an operation's request, and sends one to a store."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import re

@@ -1,7 +1,5 @@
 """Every difference in the status or the error code between `objstore server` and MinIO, with its reason."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ In their texts, {bucket} is an unversioned bucket, {locked} one with object lock
 {key} exists in both. {etag}, {version}, {upload} and {part} describe that object and an upload of the same key.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

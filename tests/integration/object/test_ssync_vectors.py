@@ -5,8 +5,6 @@ replicator starts from the drives that Swift's had, and must send the same reque
 request, a confirmation before a handoff is removed, is noted at the comparison.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A bucket: the versions of its keys under each state of versioning, and the rules that protect them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple

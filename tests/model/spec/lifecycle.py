@@ -1,7 +1,5 @@
 """What lifecycle rules and the trash remove or move (doc/s3-lifecycle.md, doc/s3-undo.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

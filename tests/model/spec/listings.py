@@ -1,7 +1,5 @@
 """The entries of listings, whatever the size of their pages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from tests.model.spec.bucket import Bucket

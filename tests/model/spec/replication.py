@@ -1,7 +1,5 @@
 """What a destination and a standby have at the recovery point (doc/s3-replication.md, operations/second-site.md)."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import dataclass, replace
 

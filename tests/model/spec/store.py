@@ -4,8 +4,6 @@ An operation's first argument says where it is sent. `version`, `upload` and `sn
 exists, so that a step keeps a meaning when others are removed from its program.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection
 from dataclasses import replace

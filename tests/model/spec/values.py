@@ -1,7 +1,5 @@
 """The values of the model."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from hashlib import md5
 from typing import NamedTuple

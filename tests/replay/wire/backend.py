@@ -4,8 +4,6 @@ Requests that our servers send to each other go to a sink, which responds as the
 with the recorded server-to-server requests of the same operation, which are then replayed against our servers in turn.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import urllib.parse

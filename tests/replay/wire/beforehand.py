@@ -4,8 +4,6 @@ The recorded response to a GET has everything that a server needs for such an ob
 body was read and no PUT of it was recorded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Describes the differences between recorded and actual messages on the wire."""
 
-from __future__ import annotations
-
 import json
 import re
 import urllib.parse

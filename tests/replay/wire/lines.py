@@ -1,7 +1,5 @@
 """Recorded lines as values, with their times moved into the present."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

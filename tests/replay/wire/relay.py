@@ -1,7 +1,5 @@
 """Plays the recorded clients against our proxy, and compares what it sends to its backends with what was recorded."""
 
-from __future__ import annotations
-
 import urllib.parse
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

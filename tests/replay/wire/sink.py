@@ -1,7 +1,5 @@
 """A server that records the requests between our servers, and responds as the recorded peers did."""
 
-from __future__ import annotations
-
 import http.server
 import threading
 from collections.abc import Callable

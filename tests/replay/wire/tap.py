@@ -1,7 +1,5 @@
 """A byte relay in front of a server, which records the requests that pass through it."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

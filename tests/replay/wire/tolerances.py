@@ -1,7 +1,5 @@
 """Where our servers may differ from the recorded ones, each with its reason. Everything else must be as recorded."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 # Response headers whose value is not compared (they must still be there when recorded, unless OPTIONAL names them).

@@ -1,7 +1,5 @@
 """The S3 filter over an app that records its requests, with keys and containers that the test chooses."""
 
-from __future__ import annotations
-
 from urllib.parse import unquote
 
 from objstore.authz.access_keys import AccessKey

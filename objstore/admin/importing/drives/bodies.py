@@ -6,8 +6,6 @@ which pieces are. Without a spare piece nothing could be repaired, so the caller
 check of its own.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """Answers the import's reads of an S3 source from MinIO's drives, so that all its rules apply to them unchanged."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator, Iterator, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The pass has a new journal, so it owns nothing that was there before, and can ne
 keeps it from adding anything where a client has been, and from touching the bucket's settings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 

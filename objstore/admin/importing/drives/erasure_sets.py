@@ -1,7 +1,5 @@
 """Arranges MinIO's drives into erasure sets, as their files .minio.sys/format.json describe them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from pathlib import Path

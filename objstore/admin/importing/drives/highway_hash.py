@@ -4,8 +4,6 @@ No library of it installs without a compiler. This code hashes only about two me
 it only where neither parity nor an ETag decides. The algorithm is that of github.com/google/highwayhash.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Sequence
 from functools import cache

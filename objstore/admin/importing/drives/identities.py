@@ -1,7 +1,5 @@
 """Reads MinIO's identities from its drives, where each is a JSON object below .minio.sys/config/iam/."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

@@ -11,8 +11,6 @@
 A key may contain ': ', so a line is indexed by everything that could be its item.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable

@@ -3,8 +3,6 @@
 None of it makes an import incomplete, because no later pass could copy it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

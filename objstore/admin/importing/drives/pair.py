@@ -4,8 +4,6 @@ An ETag usually proves a body. If MinIO ran with --no-compat, ETags are random, 
 that does not match its ETag is therefore judged by the client's checksum, by parity or by the shards' hashes.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

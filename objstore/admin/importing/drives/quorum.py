@@ -5,8 +5,6 @@ drives agree on it as its body has data shards, or for a delete marker half of t
 the drives that cannot be read might complete MinIO's write quorum. It may then have been acknowledged, and is reported.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import replace

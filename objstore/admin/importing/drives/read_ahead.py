@@ -4,8 +4,6 @@ A file system spreads new folders over the whole drive, but neighbouring inodes 
 drive therefore reads in the order of its own inode numbers, which a folder's entries show without a seek.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ The bytes at one offset of all shards are the values of a polynomial over GF(256
 shards come first. Any k shards therefore give any other one by Lagrange's interpolation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache, lru_cache
 from itertools import accumulate

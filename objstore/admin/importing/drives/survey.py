@@ -1,7 +1,5 @@
 """Reads all metadata on MinIO's drives before an import, to find its size and whatever it will not be able to read."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@
 A key belongs to one erasure set of a pool, but all sets are searched, so the rule for its placement is not needed.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

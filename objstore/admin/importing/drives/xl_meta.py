@@ -9,8 +9,6 @@
 Everything after the first line is MessagePack. The format was observed on drives that MinIO has written.
 """
 
-from __future__ import annotations
-
 import base64
 import io
 import re

@@ -4,8 +4,6 @@ An entry is changed or removed only while it is as the import has left it. Nothi
 from the source's, and a user who would lack one of its Deny statements stays disabled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

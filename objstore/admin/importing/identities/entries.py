@@ -1,7 +1,5 @@
 """The identities of a store, as values that can be compared. A secret takes no part in a comparison or a repr()."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from objstore.authz.policy.minio_policies import PolicyJson

@@ -5,8 +5,6 @@ The key of the fingerprints is derived from the source's admin secret and is nev
 to guess a user's secret.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

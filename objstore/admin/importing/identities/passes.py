@@ -1,7 +1,5 @@
 """The step of a pass that imports the identities. It precedes the buckets."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

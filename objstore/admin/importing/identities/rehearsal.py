@@ -3,8 +3,6 @@
 As in s3/rehearsal.py, a write is executed in this process by the route that a proxy would run.
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 import time

@@ -4,8 +4,6 @@ MinIO shows secrets only in the response to export-iam. That is an unencrypted Z
 table, and it stays in memory. It has neither the root user nor temporary credentials.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import zipfile

@@ -1,7 +1,5 @@
 """The requests that write or remove one identity in the destination. All functions raise ClientError."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from objstore.admin.importing.identities.entries import (

@@ -3,8 +3,6 @@
 No failure of a key or of the bucket leaves this module, except one that prevents close() from covering its keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field

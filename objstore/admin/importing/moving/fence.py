@@ -1,7 +1,5 @@
 """Makes MinIO, and the import of release 0.5, refuse a drive: its format file gets a version that neither knows."""
 
-from __future__ import annotations
-
 import json
 import stat
 from pathlib import Path

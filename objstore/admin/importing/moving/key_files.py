@@ -4,8 +4,6 @@ MinIO keeps the key a/b inside the folder of the key a, and even a data director
 therefore removed unless it is empty, and no symbolic link is followed.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

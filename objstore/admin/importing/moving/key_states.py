@@ -1,7 +1,5 @@
 """Reads some keys from MinIO's drives and from the cluster, and says which of their versions have not been moved."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

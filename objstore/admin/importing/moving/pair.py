@@ -1,7 +1,5 @@
 """The BucketPair of a move. It sees only the keys that MinIO's files still have, so none of them counts as deleted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from objstore.admin.importing.drives.pair import DriveBucketPair

@@ -5,8 +5,6 @@ last, so a listing finds whatever an interruption has left. Neither step leaves 
 version from being copied with its time later. No client may be served meanwhile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial

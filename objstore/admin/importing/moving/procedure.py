@@ -10,8 +10,6 @@ A resumed move has no rehearsal, and does not check the space. No key and no lac
 ending, so the closing always lets the store serve. retry.py takes over from there.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import closing

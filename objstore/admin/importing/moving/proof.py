@@ -1,7 +1,5 @@
 """Decides which keys of a batch have complete and durable copies, so that MinIO's files of them may be removed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Reads a copy as a client does, and compares it with the version on MinIO's drives."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping
 from contextlib import closing

@@ -3,8 +3,6 @@
 An acknowledged write proves only a quorum. The functions run in the thread of StoredKeys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 

@@ -1,7 +1,5 @@
 """Removes MinIO's files of a batch of keys, so that a crash at any point neither loses nor changes a copy."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Mapping, Sequence

@@ -5,8 +5,6 @@ admits no write to a key that it hides. Both must be withdrawn before a copy can
 names what has been withdrawn, and keeps the store closed until a start has restored it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds out whether MinIO runs on some drives. It holds no lock and no open file there, and ignores a later fence."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The steps that a move shares with its later retries."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress

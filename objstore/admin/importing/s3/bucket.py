@@ -1,7 +1,5 @@
 """Creates a bucket in the destination, and copies its settings at the right moment of the import."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -6,8 +6,6 @@ its name. The import knows the names that it has copied before, and searches Min
 operator has listed them in a file.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass

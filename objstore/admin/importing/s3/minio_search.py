@@ -5,8 +5,6 @@ whole objects, so a pattern must not match the listed keys. Neighbouring keys wi
 pattern for everything below them: the keys `2026/01/a` and `2026/02/b` need only `*/*/*/*/**/xl.meta`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from io import BytesIO

@@ -1,7 +1,5 @@
 """The BucketPair for an S3 source: the headers, tags, ACL and lock of each version."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 

@@ -5,8 +5,6 @@ settings are in memory. The dry run therefore meets the same refusals, in the sa
 unless they concern something that has only been rehearsed.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterable, Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """Finds what the access settings of a bucket forbid. The module is pure, and its functions raise ClientError."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Reads one version from an S3 source, with the boundaries of its parts, and passes it to an S3Upload."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass

@@ -10,8 +10,6 @@ files, because a cluster that has not started cannot store a shared version. Eve
 A machine that joins with a token does not, so the first token makes them settings of the cluster.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

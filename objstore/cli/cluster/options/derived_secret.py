@@ -1,7 +1,5 @@
 """The cluster secret that `objstore server` derives from the root keys, which are all that MinIO's nodes share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -7,8 +7,6 @@ few servers respond for a while, the start completes anyway, and the process kee
 DIR/run/buckets.pending exists.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import re

@@ -3,8 +3,6 @@
 DIR/etc/options.json has the value that each was last given, as in {"bind": "127.0.0.1", "no_console": true}.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """MINIO_KMS_SECRET_KEY, with which `objstore server` seals the secrets on the drives (cluster/recovery/kms_key.py)."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 from collections.abc import Mapping

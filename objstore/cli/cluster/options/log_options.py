@@ -1,7 +1,5 @@
 """The options of `objstore up` that select the destination and the format of the logs."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 from contextlib import AbstractContextManager

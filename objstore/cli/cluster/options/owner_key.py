@@ -1,7 +1,5 @@
 """The owner's access key and secret key, which `objstore up` and `objstore init` take from the environment."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Mapping
 

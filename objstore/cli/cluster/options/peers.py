@@ -1,7 +1,5 @@
 """The options of `objstore up` with which several machines form one cluster from identical settings."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping
 from contextlib import suppress

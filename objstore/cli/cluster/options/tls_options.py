@@ -4,8 +4,6 @@ They are stored as cert_file and key_file in the files of the proxy and the cons
 connect to the proxy, therefore need no options.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 from contextlib import suppress

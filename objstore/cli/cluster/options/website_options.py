@@ -1,7 +1,5 @@
 """The option --website-domain of `objstore up` and `objstore init`, which is stored in the proxy's file."""
 
-from __future__ import annotations
-
 import argparse
 
 from objstore.cli.s3_settings import s3_settings

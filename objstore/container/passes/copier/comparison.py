@@ -4,8 +4,6 @@ The first copy, a resync, the periodic repair and a verification are all this co
 source lists, so it deletes nothing, and a nomination is read again before it is sent, so it revives nothing.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

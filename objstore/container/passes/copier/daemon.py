@@ -1,7 +1,5 @@
 """The Pass of the container-copier daemon. A pass only looks for flows and reports on them; node.py does the work."""
 
-from __future__ import annotations
-
 import logging
 import os
 import socket

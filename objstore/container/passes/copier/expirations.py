@@ -1,7 +1,5 @@
 """The lifecycle rules of a destination, so that a repair does not restore forever what they remove."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from contextlib import closing

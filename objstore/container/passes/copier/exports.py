@@ -1,7 +1,5 @@
 """Limits what leaves a bucket: the versions that a rule's author may read, with ACLs that name no local user."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ up other changes: failed ones, large objects, and keys that are being sent alrea
 fails, the cursors stay where they are, so an outage writes nothing.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections import Counter

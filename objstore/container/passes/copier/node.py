@@ -10,8 +10,6 @@ anything else is read from a quorum before the node acts on it. Idle flows rest 
 all of them.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import os

@@ -1,7 +1,5 @@
 """Turns rows into nominations, and decides what the rules want of a version that has been read. The module is pure."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

@@ -5,8 +5,6 @@ after its tokens were first seen has found nothing on any replica. It wakes when
 depend on changes, and after POLLS_SKIPPED polls in any case, because a server can fail to advance a token.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Reads nominated versions by quorum and sends them to one destination."""
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The settings of [container-copier], which replicates buckets to other stores."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, setting, text

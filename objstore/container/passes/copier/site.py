@@ -1,7 +1,5 @@
 """The other site of a pair as the Target of a bucket (doc/formats/site.md)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from urllib.parse import quote

@@ -1,7 +1,5 @@
 """The work on a flow that only one node does: comparisons, the rows that databases keep, and the flow's end."""
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Sequence

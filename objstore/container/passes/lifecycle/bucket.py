@@ -1,7 +1,5 @@
 """The settings of a bucket that a scan depends on, as a quorum of its replicas has them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

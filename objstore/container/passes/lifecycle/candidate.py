@@ -1,7 +1,5 @@
 """What the condition of a removal reads about its candidate. links.py and entries.py implement it for their formats."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple, Protocol
 

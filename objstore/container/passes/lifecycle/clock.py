@@ -1,7 +1,5 @@
 """The time as of which the daemon decides what is due, and from which it dates tombstones."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from objstore.core.timestamp import Timestamp

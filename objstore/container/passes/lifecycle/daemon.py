@@ -9,8 +9,6 @@ discovery.py finds the buckets, scan.py lists one, and removal.py and transition
 follows the schedules of snapshots. The containers of storage classes take turns like buckets, for sweep.py.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping

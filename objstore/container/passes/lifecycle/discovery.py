@@ -3,8 +3,6 @@
 The local database only shows that a bucket may have rules. The rules themselves are read from a quorum later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 

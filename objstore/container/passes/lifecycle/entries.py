@@ -1,7 +1,5 @@
 """The candidates of a bucket that keeps its versions as entries (core/entries.py)."""
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The candidates of a plain bucket, and of one that has its versions in Swift's format."""
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import NamedTuple
 

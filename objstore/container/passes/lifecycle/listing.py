@@ -6,8 +6,6 @@ themselves, and the versions in the hidden container. The two are read at differ
 stale. removal.py therefore verifies everything that it relies on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 from itertools import chain, groupby

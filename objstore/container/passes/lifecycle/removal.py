@@ -16,8 +16,6 @@ consistency, the tombstone follows the delete marker instead, and the object ser
 entries, expiry only adds a delete marker, and the proxy orders the upload after that.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass, field
 from functools import partial

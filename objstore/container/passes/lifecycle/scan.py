@@ -4,8 +4,6 @@ A scan advances in slices, so that a large bucket does not hold up the others. I
 that is restarted scans the bucket from the beginning, and does not meet again what it has removed.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The settings of [container-lifecycle], which applies the lifecycle rules of buckets."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, setting, text

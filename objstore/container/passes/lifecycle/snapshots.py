@@ -4,8 +4,6 @@ Every primary of the hidden container follows the schedule, and the catalog's co
 snapshot is therefore missed or created twice while a node is down. The primaries take turns by day with the pins.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections import Counter

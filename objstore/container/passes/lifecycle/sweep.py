@@ -5,8 +5,6 @@ doubt, a bucket move or the account reaper. Each day it checks a seventh of thos
 which time a stub that was in doubt has spread or never will. proxy/mover/transition.py makes the decision.
 """
 
-from __future__ import annotations
-
 import logging
 import zlib
 from collections import Counter

@@ -4,8 +4,6 @@ The parts of an upload come first, then the version, and then any link to it. A 
 only when all bytes have it, and the next scan repeats a transition that was interrupted.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 

@@ -6,8 +6,6 @@ daemon stores nothing but the record: after a restart it scans the phase again, 
 target. Any number of daemons may work on one container. See doc/decisions/0044-bucket-moves.md.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping

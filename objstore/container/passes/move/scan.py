@@ -1,7 +1,5 @@
 """One pass over the rows of a container that is being moved, which converts their objects."""
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The settings of [container-mover], which moves buckets to other storage policies."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, setting

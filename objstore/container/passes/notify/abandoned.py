@@ -1,7 +1,5 @@
 """Removes the rows that watchers have left in the account .events, because their proxies have died or stopped."""
 
-from __future__ import annotations
-
 from objstore.core.events.watchers import WATCH_LEASE_S
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.environ import Environ

@@ -9,8 +9,6 @@ The registry is stored on the drives, so an address is encrypted with a key that
 swift.conf. No message of this module repeats the URL, whose path or query can be a secret.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import asdict, dataclass, field

@@ -8,8 +8,6 @@ a report in the registry every REPORT_S. If the reports cease while its server i
 If two nodes deliver at once, the target only receives duplicates.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import socket

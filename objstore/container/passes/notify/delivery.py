@@ -1,7 +1,5 @@
 """Delivers the queue of one target, oldest first. An entry is removed only after the target has confirmed it."""
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ The object decides. If it now looks as the change would have left it, the intent
 object. If the change was superseded in the meantime, the later change has an event of its own.
 """
 
-from __future__ import annotations
-
 from objstore.authz.operation import S3Request
 from objstore.core.encryption import ENCRYPTION, SSE_C, ObjectEncryption
 from objstore.core.events.record import ObjectEvent, with_metadata

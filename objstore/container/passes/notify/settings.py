@@ -1,7 +1,5 @@
 """The settings of [container-notifier], which delivers the events of buckets."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, setting, text

@@ -1,7 +1,5 @@
 """Stores a new, changed or removed target, for `objstore events` and for MinIO's admin API."""
 
-from __future__ import annotations
-
 from objstore.core.events.targets import EventTarget
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.events import EventService

@@ -17,8 +17,6 @@ In a container that has been moved to another policy, a misplaced row is that of
 object is converted like all others of that container (doc/decisions/0044-bucket-moves.md).
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence

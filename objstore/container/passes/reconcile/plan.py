@@ -9,8 +9,6 @@ The reconciler derives its timestamps from that of the write by adding an offset
 See doc/formats/databases.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime

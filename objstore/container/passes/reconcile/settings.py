@@ -1,7 +1,5 @@
 """The settings of [container-reconciler]. Names and defaults are Swift's."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, setting, text

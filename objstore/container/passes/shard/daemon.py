@@ -4,8 +4,6 @@ The first primary of a root that responds does the work, and the next one joins 
 daemon stores nothing but the map. A pass sends no request for a root that is settled.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

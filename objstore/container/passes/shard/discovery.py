@@ -3,8 +3,6 @@
 A root's table has the counts of its shards, so the shards themselves are not examined.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ neighbours that a split creates have more, so changes cannot alternate. Tombston
 only postpone a merge that would copy too many of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from objstore.container.passes.shard.shard_map import RANGES_MAX, ShardMap

@@ -1,7 +1,5 @@
 """The settings of [container-sharder], which splits and merges the listings of large buckets."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, setting

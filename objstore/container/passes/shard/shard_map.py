@@ -11,8 +11,6 @@ are published in the root's table, so a lost register can be rebuilt from that t
 An own range with deleted=1 closes a deleted root: its servers refuse to create it again while its shards are removed.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

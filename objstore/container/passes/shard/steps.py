@@ -5,8 +5,6 @@ the result by compare-and-set. A node that has fallen behind, even by hours, the
 MapChanged.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

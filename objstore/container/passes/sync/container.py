@@ -17,8 +17,6 @@ many rows have failed individually. The same rows never end a step twice: step 1
 and point 1 advances past the rows that were tried.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 from collections import Counter

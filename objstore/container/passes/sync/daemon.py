@@ -9,8 +9,6 @@ The only local changes are to the two sync points, and the removal of the link o
 See doc/formats/names.md, doc/formats/databases.md and doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field

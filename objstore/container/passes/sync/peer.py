@@ -5,8 +5,6 @@ accepted it, already has it, or has a newer version. After any other response th
 local deletion or change. See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ those rows avoids querying the remote cluster for them in every pass. The record
 queries again, and correctness does not depend on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 REMEMBERED_MAX = 200_000

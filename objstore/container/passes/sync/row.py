@@ -15,8 +15,6 @@ if the object servers have its tombstone, because no checksum covers a row. See 
 doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping, Set
 from urllib.parse import unquote

@@ -1,7 +1,5 @@
 """The settings of [container-sync]. Names and defaults are Swift's. Realms are set in container-sync-realms.conf."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import SettingType, boolean, decimal, names, number, setting, text

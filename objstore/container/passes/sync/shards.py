@@ -5,8 +5,6 @@ target and the key from its root in every pass, so it never uses a setting that 
 with a new mark, begins at its first row, which costs one HEAD for each object that the other cluster has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from objstore.authz.removal import is_unavailable

@@ -7,8 +7,6 @@
 The signature covers the percent-encoded path of the request line. See doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from urllib.parse import unquote_to_bytes, urlsplit

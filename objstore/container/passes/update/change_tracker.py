@@ -8,8 +8,6 @@ A partition in which nothing is due is skipped by its change token (runtime/disk
 databases.
 """
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

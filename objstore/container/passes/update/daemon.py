@@ -16,8 +16,6 @@ while the primaries assume that the account has their counts. The primaries repo
 database to them. See doc/formats/databases.md and doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping

@@ -7,8 +7,6 @@ A majority with the deletion is not enough. In a container that was created agai
 earlier deletion after the creation, and replication spreads that time. The metadata must show the deletion too.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable

@@ -9,8 +9,6 @@ where a name means what it meant before Keystone had domains.
 Source: docs.openstack.org/swift/latest/overview_acl.html and overview_auth.html.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.authz.check import container_acl

@@ -8,8 +8,6 @@ decides. While Keystone is unavailable, a token that is not cached gets 503 with
 unknown.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from typing import Any

@@ -3,8 +3,6 @@
 Source: docs.openstack.org/keystonemiddleware/latest/middlewarearchitecture.html and its configuration reference.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ tokens, and values are encrypted with Fernet under a key that only the proxies k
 Invalid tokens are cached separately, briefly and only in this process, so that they can never evict valid ones.
 """
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import hmac

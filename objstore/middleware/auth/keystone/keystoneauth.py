@@ -7,8 +7,6 @@ The domain of a project is stored with its account (X-Account-Sysmeta-Project-Do
 domain even when the request carries no token of that project.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from objstore.authz.iam.principal import EXTERNAL_USER, ExternalUser

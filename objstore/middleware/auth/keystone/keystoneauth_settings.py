@@ -1,7 +1,5 @@
 """The options of [filter:keystoneauth]: the reseller prefixes, and the roles that grant access under each."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ fails to respond, further calls fail immediately for a short time. A slow Keysto
 tokens are not cached.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable

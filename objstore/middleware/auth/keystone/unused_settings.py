@@ -4,8 +4,6 @@ Source: `oslo-config-generator --namespace keystonemiddleware.auth_token` of key
 options docs.openstack.org/liberty/config-reference/content/networking-options-auth_token.html.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import unused

@@ -3,8 +3,6 @@
 The names are those of keystoneauth's password plugin (docs.openstack.org/keystoneauth/latest/plugin-options.html).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import Settings, SettingType, choice, setting, text

@@ -5,8 +5,6 @@ connection waits in its green thread, has a deadline for every response, verifie
 limits the size of a response. Referrals are not followed, so a directory cannot redirect a password to another server.
 """
 
-from __future__ import annotations
-
 import ssl
 import warnings
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Sources for Active Directory: [MS-ADTS] 3.1.1.4.5.17 (msDS-User-Account-Control-
 (accountExpires).
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Self

@@ -7,8 +7,6 @@ every rights_life seconds.
 While the directory is unavailable, cached users keep their access until that interval ends. Other users get 503.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 

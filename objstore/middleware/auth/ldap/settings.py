@@ -1,7 +1,5 @@
 """The options of [filter:ldapauth]: the directory's address, the user and group searches, and tempauth's options."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ takes effect through its name alone: the settings name the groups that count, an
 as a permission (AUTH_test, test:tester, .admin) is ignored.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import time

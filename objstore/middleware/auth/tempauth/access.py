@@ -3,8 +3,6 @@
 The proxy calls authorize() once it knows the container ACL. By then the user's groups are in REMOTE_USER.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from objstore.authz import key_tokens, swift_acl

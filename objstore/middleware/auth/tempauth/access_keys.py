@@ -18,8 +18,6 @@ converts. The words are percent-encoded:
     owner_key = <account:user> <id> <secret>
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import re

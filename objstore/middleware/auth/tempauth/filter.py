@@ -12,8 +12,6 @@ access key is revoked, changed or expires. Unless the key is the cluster owner's
 The access keys of IAM users work in the same way, but the proxy's IdentityService holds them.
 """
 
-from __future__ import annotations
-
 import hmac
 import logging
 import time

@@ -7,8 +7,6 @@ moment later (admin/users/removals.py), and would miss a namesake who is added b
 same key is the same user, whose line may have been missing only because the file was being written.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from pathlib import Path

@@ -4,8 +4,6 @@ The proxy's file has a verifier instead, by which a node notices that the keys h
 the variables calls hold(), and the servers that it forks inherit the result.
 """
 
-from __future__ import annotations
-
 import hashlib
 from functools import lru_cache
 

@@ -1,7 +1,5 @@
 """The options of [filter:tempauth], and the prefixes, required groups and token keys derived from them."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ After a few failures, each further attempt from the same address is delayed by u
 green thread and does not affect other addresses. Each worker counts separately.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

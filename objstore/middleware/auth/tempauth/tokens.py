@@ -14,8 +14,6 @@ so that a user who logs in again gets the same token from every worker.
 doc/decisions/0006-tokens.md gives the reasons and states what a token proves. See also doc/formats/cache.md.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hmac

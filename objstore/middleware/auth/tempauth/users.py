@@ -9,8 +9,6 @@ and so do .read:BUCKET and .write:BUCKET (authz/bucket_grants.py). The generatio
 removed user from a later one of that name (authz/namesakes.py).
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hashlib

@@ -1,7 +1,5 @@
 """Request and response bodies that move in small pieces, at the pace of a limit on bandwidth."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ A client that repeats refused requests at once would cost as much as the worker 
 held back, for longer the more of them are held, which bounds their rate whatever the number of connections.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable
 from typing import Any

@@ -5,8 +5,6 @@ a few attempts succeeds although its other threads keep the allowance exhausted.
 gains nothing but the wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 

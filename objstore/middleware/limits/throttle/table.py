@@ -1,7 +1,5 @@
 """The limits that a worker applies. They follow the node's copy of the cluster's configuration without a reload."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Mapping

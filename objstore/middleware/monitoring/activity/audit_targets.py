@@ -5,8 +5,6 @@ advances after a quorum has the rows, so a crash causes duplicates and no gap. W
 lines wait in the spool, and those that the spool deletes meanwhile are counted as lost.
 """
 
-from __future__ import annotations
-
 import fcntl
 import logging
 import os

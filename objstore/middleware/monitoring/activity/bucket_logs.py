@@ -3,8 +3,6 @@
 The objects are written by internal requests, which have no records. A bucket can therefore log into itself.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Sequence

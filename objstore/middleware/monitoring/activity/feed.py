@@ -4,8 +4,6 @@ The proxy-logging filter reports each finished request. Unless a consumer wants 
 raw values are queued, and a green thread builds the records a moment later, which is cheaper than one at a time.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Counts the records that did not reach their destination, for Prometheus and in the log."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections import Counter

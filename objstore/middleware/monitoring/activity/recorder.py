@@ -3,8 +3,6 @@
 Each of the two has its own buffer and native thread, so a file system that hangs affects only its own destination.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 

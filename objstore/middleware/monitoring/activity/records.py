@@ -1,7 +1,5 @@
 """Builds the RequestRecord of a finished request from its notes, its statistics and some entries of its environ."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any

@@ -7,8 +7,6 @@ A small batch buffers its data. The data of a larger batch, up to BATCH_BYTES, s
 sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

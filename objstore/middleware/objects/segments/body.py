@@ -11,8 +11,6 @@ close() ends everything that is open or in flight, so a client that disconnects 
 CVE-2016-0738).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Protocol

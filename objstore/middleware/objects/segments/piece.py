@@ -1,7 +1,5 @@
 """A piece of a large object: a byte range of one stored object, with the values that show whether it has changed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

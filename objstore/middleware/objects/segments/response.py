@@ -1,7 +1,5 @@
 """The response for a large object whose parts are known: conditions, ranges, and the body that joins the parts."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Iterator, Sequence

@@ -8,8 +8,6 @@ Before any data of a response is used, its status, ETag, length and range are ve
 replica that missed the last write, so the request is repeated with X-Newest before the segment is considered changed.
 """
 
-from __future__ import annotations
-
 from urllib.parse import unquote
 
 from objstore.authz.check import own_policy_denial

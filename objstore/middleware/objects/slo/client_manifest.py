@@ -5,8 +5,6 @@
 Each entry has either a path or inline data. etag, size_bytes and range may be absent or null.
 """
 
-from __future__ import annotations
-
 import binascii
 import json
 from base64 import b64decode

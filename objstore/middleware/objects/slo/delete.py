@@ -15,8 +15,6 @@ If a segment in BUCKET_segments is protected, no segment is deleted.
 See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ Other requests pass through after a check of their method and query. The writers
 checked here too (reference_writer.py), because this is the outermost filter that follows references.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """The headers of a stored manifest, and the headers that clients see instead. See doc/formats/objects.md."""
 
-from __future__ import annotations
-
 from objstore.core.http.headers import environ_key, header_in
 from objstore.http.wsgi.environ import Environ
 from objstore.wire.container_update import ROW_ETAG

@@ -10,8 +10,6 @@ MD5 of inline data.
 This module does no I/O. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from base64 import b64decode, b64encode

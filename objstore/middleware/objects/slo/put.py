@@ -7,8 +7,6 @@ Verifying a thousand segments on a busy cluster can exceed a load balancer's tim
 therefore starts immediately, and the actual status is in the report at its end. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 from collections.abc import Callable, Iterable, Sequence

@@ -7,8 +7,6 @@ The manifest is read again if it lacks that metadata, or if an object server app
 not know that manifests are sent whole. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """Refuses the restore of a large object whose segments are missing, which would store an unreadable version."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from objstore.authz.check import denial

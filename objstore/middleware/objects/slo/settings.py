@@ -1,7 +1,5 @@
 """The options of [filter:slo]."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import Settings, boolean, decimal, number, setting

@@ -4,8 +4,6 @@ The hidden versions container is created before the container's metadata refers 
 containers are empty. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 

@@ -7,8 +7,6 @@ Disabling a mode in the settings only prevents clients from enabling it. Contain
 so that editing a configuration file cannot remove the protection that versions provide.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterable
 from functools import partial
 

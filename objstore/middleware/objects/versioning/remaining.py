@@ -3,8 +3,6 @@
 All modes and formats are handled. Names are text in the form /container/object, and may be reserved names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from objstore.core.entries import entry_name, null_name

@@ -1,7 +1,5 @@
 """The options of [filter:versioned_writes]."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import Settings, boolean, setting

@@ -1,7 +1,5 @@
 """Turns a container's trash on and off (core/lifecycle/trash.py), as a part of a change of its versioning."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -6,8 +6,6 @@ was wrong when it arrived: one with another index, of another write, or with a f
 The scheme comes from the metadata and not from swift.conf, so a mistake in that file cannot condemn intact archives.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -22,8 +22,6 @@ The auditor also removes old files of interrupted writes from each drive's tmp d
 (storage/temporaries.py). See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import random

@@ -1,7 +1,5 @@
 """The jobs of the object auditor."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

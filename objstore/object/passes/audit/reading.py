@@ -1,7 +1,5 @@
 """The auditor's reads, which run in the threads of a drive: a large body in pieces, or many small objects at once."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ that each is spread over the whole time, whichever of them has the data. The met
 of job discovery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import chain, pairwise

@@ -1,7 +1,5 @@
 """The settings of [object-auditor]. Names and defaults are Swift's."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -8,8 +8,6 @@ The file is written at most once a minute, and emptied at the end of the audit. 
 damaged, or names only partitions that do not exist, the audit restarts. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass

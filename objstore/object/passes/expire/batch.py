@@ -17,8 +17,6 @@ entries whose objects have that step's tombstone, and the next pass sends their 
 See doc/formats/objects.md and doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -19,8 +19,6 @@ The next pass repeats any interrupted work, and recognizes an already deleted ob
 doc/formats/objects.md. Source: tests/vectors/wire/expirer.jsonl.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections import Counter

@@ -4,8 +4,6 @@ The entry in the expirer's queue serves as the intent. It is removed only after 
 recognizes its own tombstone, so an expirer that is killed loses no event.
 """
 
-from __future__ import annotations
-
 import logging
 
 from objstore.core.entries import key_of

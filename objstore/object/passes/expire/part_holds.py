@@ -3,8 +3,6 @@
 A hold counts until this expirer has seen it unchanged for LIFE_S, so the clocks of the proxies do not matter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any

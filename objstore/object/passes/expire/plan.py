@@ -1,7 +1,5 @@
 """The expirer's interpretation of the responses about a queued object. Pure. See doc/formats/objects.md."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum
 

@@ -4,8 +4,6 @@ The object service decides that, and queues the parts themselves (object_layer/p
 a second pipeline, because its other requests must not pass that filter.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The settings of [object-expirer]. Names are Swift's, as are the defaults unless noted."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import ClassVar

@@ -4,8 +4,6 @@ An expiry is confirmed by its object's X-Delete-At. An unconditional entry has n
 byte of its name would delete another object. It has been written to a majority, so it is void if a majority lacks it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ those include one of every quorum to which it can have belonged. It counts only 
 because their proxies could otherwise still acknowledge writes without it.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

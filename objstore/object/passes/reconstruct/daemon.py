@@ -11,8 +11,6 @@ does with objects. A crash at any point leaves too many fragments, never too few
 doc/decisions/0043-reconstruction.md.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import random

@@ -1,7 +1,5 @@
 """Construction of the object reconstructor, with its clients, from its settings."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from objstore.config.settings import reads

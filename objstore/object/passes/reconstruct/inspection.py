@@ -5,8 +5,6 @@ digests of an engine that packs ignore fragment indexes. A partition is therefor
 has inspected the objects that have changed since the last inspection that found nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from itertools import islice

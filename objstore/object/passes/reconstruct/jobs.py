@@ -1,7 +1,5 @@
 """The jobs of the reconstructor, apart from those that it shares with the replicator (../drive_jobs.py)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.daemon.pass_ import PassJob

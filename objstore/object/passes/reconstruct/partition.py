@@ -4,8 +4,6 @@ The objects of a partition are scattered over the whole log. The repairs of many
 then made in the order of the log, in sessions that share their syncs.
 """
 
-from __future__ import annotations
-
 import logging
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """Settles the versions that a proxy has left prepared, when they are due."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

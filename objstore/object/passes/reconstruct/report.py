@@ -9,8 +9,6 @@ count only the node's own share, so they add up over the nodes. Where a member d
 the objects are not listed: they lower the tolerance, but are not counted.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

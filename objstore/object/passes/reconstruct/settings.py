@@ -1,7 +1,5 @@
 """The settings of [object-reconstructor]. Names are Swift's, as are the defaults, except for kb_per_second."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, setting, unused

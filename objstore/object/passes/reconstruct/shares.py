@@ -7,8 +7,6 @@ unsurveyed until it has finished its own share. A wrong guess only changes the o
 The digests also tell a survey of such a partition what most members have, so that it needs few requests or none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 
 from objstore.core.policy import ErasureScheme

@@ -1,7 +1,5 @@
 """The reconstructor's access to its own drives and to the other members of their partitions."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass

@@ -15,8 +15,6 @@ A crash at any point leaves too many replicas, never too few. Digests decide onl
 removed. See doc/formats/replication.md.
 """
 
-from __future__ import annotations
-
 import logging
 import random
 from collections import Counter, deque

@@ -1,7 +1,5 @@
 """Construction of the object replicator, with its transports and clients, from its settings."""
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 

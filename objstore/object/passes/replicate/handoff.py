@@ -7,8 +7,6 @@
 4. An object that every primary has confirmed is removed, if it has not changed since it was offered.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The replicator does this because its passes are frequent, and because it reads the index of every drive anyway.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass
 

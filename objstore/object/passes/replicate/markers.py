@@ -1,7 +1,5 @@
 """The job that ends a drive's damage markers (replication/losses/sweep.py). It serves erasure-coded policies too."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass
 

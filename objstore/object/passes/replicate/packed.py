@@ -4,8 +4,6 @@ This is an accelerator. Whatever it cannot settle goes through the comparison of
 engine and every peer (daemon.py).
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Mapping, Sequence

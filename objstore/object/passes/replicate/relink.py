@@ -3,8 +3,6 @@
 The replicator does this first in each pass, for all policies. See doc/formats/objects.md.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from dataclasses import dataclass

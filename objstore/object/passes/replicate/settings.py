@@ -1,7 +1,5 @@
 """The settings of [object-replicator]. Names are Swift's, as are the defaults unless noted."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import SettingType, boolean, choice, decimal, number, setting

@@ -3,8 +3,6 @@
 Otherwise, a pass over a thousand partitions would wait a thousand times for the same frozen server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

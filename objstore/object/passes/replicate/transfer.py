@@ -8,8 +8,6 @@ rest of the pass. If its rsync is busy, ssync is used for that transfer only.
 rsync copies only files. Packed objects always go by ssync, as records if the peer supports them.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 from collections import Counter

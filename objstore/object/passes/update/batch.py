@@ -1,7 +1,5 @@
 """The rows for one container, encoded once for all replicas that receive the same rows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from objstore.object.passes.update.plan import row_for_many

@@ -7,8 +7,6 @@ it, and individually otherwise. A file is removed when every primary has accepte
 ones have. See doc/formats/objects.md and doc/formats/servers.md.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import uuid

@@ -1,7 +1,5 @@
 """Tracks the containers with the oldest pending updates, for the updater's recon report. See doc/formats/servers.md."""
 
-from __future__ import annotations
-
 from objstore.core.timestamp import Timestamp
 
 

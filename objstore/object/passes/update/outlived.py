@@ -3,8 +3,6 @@
 Proxies hide such an object (ContainerInfo.has_outlived). The updater finds it by its pending row, and rolls it back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

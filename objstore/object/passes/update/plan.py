@@ -1,8 +1,6 @@
 """The updater's decisions: which rows are batched, and what happens to a row after the replicas have responded.
 Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 

@@ -7,8 +7,6 @@ primary of its partition, so that drive alone resends the rows. A row that the c
 The partitions take turns, evenly spread over the interval. A file in the recon cache has the end of the last turn.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Sequence

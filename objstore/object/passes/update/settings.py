@@ -1,7 +1,5 @@
 """The settings of [object-updater]. Names are Swift's, as are the defaults unless noted."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, setting, text

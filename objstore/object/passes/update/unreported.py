@@ -8,8 +8,6 @@ The current state of each such object is stored as an async pending, as the serv
 container already has changes nothing there. The marker is removed after all rows are stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass

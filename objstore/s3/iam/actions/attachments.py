@@ -1,7 +1,5 @@
 """The policies of users, groups and roles: inline policies, attached managed policies and permissions boundaries."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

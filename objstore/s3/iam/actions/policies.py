@@ -1,7 +1,5 @@
 """Managed policies and their versions."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@ Thumbprints are stored for the tools that send them. Certificates are verified a
 does for the providers whose authorities it knows.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Roles. Their sessions are issued in s3/iam/role_sessions.py."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The tags of users, roles, managed policies and OpenID Connect providers. Keys are unique without regard to case."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import partial

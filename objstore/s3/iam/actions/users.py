@@ -1,7 +1,5 @@
 """Users, their access keys, and groups."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 from collections.abc import Mapping

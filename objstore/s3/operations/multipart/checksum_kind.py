@@ -6,8 +6,6 @@ checksums of the parts. As in AWS, the default is the CRC64NVME of the whole obj
 Source: docs.aws.amazon.com/AmazonS3/latest/userguide/checking-object-integrity-upload.html.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

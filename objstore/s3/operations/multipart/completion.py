@@ -9,8 +9,6 @@ A client that completes a finished upload with the same list gets the original r
 concurrent completions.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

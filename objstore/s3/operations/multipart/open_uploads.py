@@ -1,7 +1,5 @@
 """Enumerates a bucket's open uploads in listing order, including those that Swift's own S3 API created."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

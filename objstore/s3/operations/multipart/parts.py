@@ -1,7 +1,5 @@
 """UploadPart, UploadPartCopy and ListParts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import partial

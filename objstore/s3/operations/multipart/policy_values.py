@@ -8,8 +8,6 @@ count.
 The record also names the uploader. As on AWS, the uploader needs no further permission to list or abort the upload.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from urllib.parse import parse_qs, urlencode
 

@@ -1,7 +1,5 @@
 """The access of S3's operations to multipart uploads (object_layer/uploads.py), and what they store in a record."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """CreateMultipartUpload, AbortMultipartUpload and ListMultipartUploads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 from heapq import merge

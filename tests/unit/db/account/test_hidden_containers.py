@@ -1,7 +1,5 @@
 """An account's totals for clients leave out the hidden containers of uploads, without reading all of them each time."""
 
-from __future__ import annotations
-
 import logging
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The search for rows of another storage policy."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from objstore.core.object_row import ObjectRow

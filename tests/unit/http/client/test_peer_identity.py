@@ -1,7 +1,5 @@
 """How a caller identifies the server behind a new connection."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from contextvars import Context

@@ -1,7 +1,5 @@
 """Which drive is accepted at a place, and which folders count as drives."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from array import array

@@ -3,8 +3,6 @@
 The broker must confirm each message. One that reaches no queue counts as failed, because the broker would discard it.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The contract of a target's client."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """Produces messages to a Kafka topic with confluent-kafka. All in-sync replicas must confirm them. The calls block."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from functools import partial

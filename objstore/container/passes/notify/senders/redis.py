@@ -1,7 +1,5 @@
 """Appends messages to a Redis stream or list with redis-py. The calls block."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Sequence

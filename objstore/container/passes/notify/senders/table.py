@@ -1,7 +1,5 @@
 """Creates the client of a target. The blocking clients of brokers each get a native thread of their own."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Sends each message as one POST. A 2xx status confirms it, whatever its body, and redirects are not followed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from objstore.container.passes.notify.addresses import TargetAddress
