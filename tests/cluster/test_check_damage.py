@@ -63,7 +63,7 @@ def every_feature(bucket, drives):
     bucket.put("tagged")
     bucket.ask("PUT", "tagged", "?tagging", b"<Tagging><TagSet></TagSet></Tagging>")
     bucket.upload("early")
-    bucket.large_object("large")
+    bucket.large_object("large", is_apart=True)
     bucket.keep_versions()
     first = bucket.put("é %41")
     bucket.snapshot()

@@ -90,9 +90,15 @@ class Bucket:
             assert not self.ask("POST", key, f"?uploadId={upload}", document).code
         return upload
 
-    def large_object(self, key="key", segment="segment"):
-        self.put(segment)
-        manifest = json.dumps([{"path": f"/{self.name}/{segment}"}]).encode()
+    def large_object(self, key="key", segment="segment", *, is_apart=False):
+        """is_apart: The segment is in BUCKET_segments, as a bucket with snapshots demands."""
+        path = f"/{self.name}_segments/{key}/{segment}" if is_apart else f"/{self.name}/{segment}"
+        if is_apart:
+            assert self.cluster.request("PUT", f"/{self.name}_segments")[0] == 201
+            assert self.cluster.request("PUT", path, b"segment")[0] == 201
+        else:
+            self.put(segment)
+        manifest = json.dumps([{"path": path}]).encode()
         assert self.cluster.request("PUT", f"/{self.name}/{key}", manifest, query="?multipart-manifest=put")[0] == 201
 
     def command(self, *words):
