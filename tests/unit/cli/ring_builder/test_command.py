@@ -203,7 +203,7 @@ def test_several_matches_are_changed_only_on_yes(ring):
         assert ring("set_weight", ":6200", 1, answer=answer) == 2
         assert ring.path.read_bytes() == before
     assert "these 4 devices" in ring.out and "not confirmed" in ring.err
-    assert ring("set_weight", ":6200", 1, answer="y\0\n\0") == 2
+    assert ring("set_weight", ":6200", 1, answer="\udcff\udcfey\0\n\0") == 2
     assert "standard input, line 1: byte 0xff is not UTF-8" in ring.err
     assert ring("set_weight", ":6200", 1, answer="\ufeffy\r\n") == 0
     assert ring("remove", "_rack", "--yes") == 0
