@@ -29,6 +29,9 @@ def decoded(data: bytes, encoding: str = "utf-8") -> str:
             f"byte 0x{plain[error.start]:02x} is not {encoding.upper()}; save it as {encoding.upper()}",
             before.count("\n") + 1,
         ) from None
+    if "\0" in text:
+        line = _with_newlines(text.partition("\0")[0]).count("\n") + 1
+        raise TextEncodingError("it contains a NUL byte; save it as UTF-8", line)
     return _with_newlines(text)
 
 

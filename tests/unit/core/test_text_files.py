@@ -18,6 +18,7 @@ def test_what_an_editor_adds_means_nothing(data):
 
 OTHERS = {
     "UTF-16 with a mark": (PLAIN.encode("utf-16"), 1, "byte 0xff is not UTF-8; save it as UTF-8"),
+    "UTF-16 without": ("key\n".encode("utf-16-le"), 1, "it contains a NUL byte; save it as UTF-8"),
     "a code page": (PLAIN.encode("cp1252"), 2, "byte 0xeb is not UTF-8; save it as UTF-8"),
     "a code page, old Mac line ends": (b"a\rb\rc\xeb\r", 3, "byte 0xeb is not UTF-8; save it as UTF-8"),
 }
