@@ -113,6 +113,9 @@ class RehearsedAdmin(MinioAdmin):
     def external_name(self, user: str) -> str | None:
         return None
 
+    def generation(self, user: str) -> int:
+        return 0
+
 
 class _PlainCall(AdminCall):
     """A call whose bodies are not encrypted."""
