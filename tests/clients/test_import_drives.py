@@ -152,9 +152,10 @@ def test_the_identities_equal_those_that_minio_exports(request, kind):
 
 def test_keys_keep_working_and_the_root_users_need_its_name(one, run, cluster):
     importer, store = replace(run.importer, source=one[0].source), Store(cluster.address, NEW, None)
-    (reason,) = importer(code=3)["reasons"]
+    (reason,) = importer("--identities", "yes", code=3)["reasons"]
     assert reason.startswith("service account roots-key: its parent root is not a user")
-    assert objstore("import", importer.source, environ=importer.environ | {"MINIO_ROOT_USER": "root"})[0] == 0
+    environ = importer.environ | {"MINIO_ROOT_USER": "root"}
+    assert objstore("import", importer.source, "--identities", "yes", environ=environ)[0] == 0
     for name, readable in {"ann": "sha1 crc32", "anns-key": "sha1", "roots-key": "sha1 crc32 parts", "bob": ""}.items():
         assert [key for key in ("sha1", "crc32", "parts") if store.reads(name, f"/plain/{key}")] == readable.split()
 
@@ -299,7 +300,7 @@ def test_what_cannot_be_read_is_named_once_and_before_the_first_copy(run, tmp_pa
         ok(minio.put("/mixed/plain", b"readable"))
         Store(minio.address, "root", tmp_path / "mc").add_user("carol")
     importer = replace(run.importer, source=volume.source)
-    result = importer(code=3)
+    result = importer("--identities", "yes", code=3)
     assert [each.partition(";")[0] for each in result["reasons"]] == [
         "compressed.txt: it is compressed",
         "encrypted: it is encrypted",

@@ -213,7 +213,7 @@ def test_a_part_that_arrives_after_the_completion_does_not_replace_the_content(s
 
 
 @pytest.mark.long
-def test_a_second_completion_does_not_delete_the_parts_of_the_first(s3, locked):
+def test_a_second_completion_does_not_delete_the_parts_of_the_first(nodes, s3, locked):
     upload = Upload(s3, locked.name, headers=retained())
     upload.put(1, b"ke")
     upload.put(2, b"pt")
@@ -221,7 +221,8 @@ def test_a_second_completion_does_not_delete_the_parts_of_the_first(s3, locked):
     assert upload.complete().status == 503
     s3.swift.faults.clear()
     (version,) = locked.versions()
-    assert upload.complete({1: upload.parts[1]}).status == 200
+    # In the native format, the second completion finds the object of the first, which has other parts.
+    assert upload.complete({1: upload.parts[1]}).status == (404 if nodes.has_native_format else 200)
     assert locked.get(version).body == b"kept"
 
 
