@@ -24,6 +24,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from objstore.core.errors import BadRequest
+from objstore.core.info import ADMITTED
 
 METHOD = "COLLECT"
 HERE = "x-objstore-here"
@@ -74,7 +75,9 @@ def is_plain(headers: Mapping[str, str], own: str) -> bool:
 
     own: The name of the server's own sysmeta header, which is ignored.
     """
-    return not any(name in _MANIFEST_HEADERS or (name.startswith(_SYSMETA) and name != own) for name in headers)
+    return not any(
+        name in _MANIFEST_HEADERS or (name.startswith(_SYSMETA) and name not in (own, ADMITTED)) for name in headers
+    )
 
 
 def encode_presence(are_here: Iterable[bool]) -> str:

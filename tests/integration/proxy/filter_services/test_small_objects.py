@@ -87,7 +87,7 @@ def segments_got(site, path):
     return [seen for seen in site.methods("GET") if seen != path]
 
 
-@pytest.mark.long
+@pytest.mark.long_except("1000")
 @pytest.mark.parametrize("size", [1, 1000, 65536])
 def test_small_segments_come_without_a_get_of_each(nodes, size):
     site = site_of(nodes)
