@@ -196,7 +196,7 @@ def test_an_object_survives_a_deletion_that_has_missed_it(site, monkeypatch):
         self._open(request, *names)
         site.put("late")
         monkeypatch.setattr(InfoCache, "container_with_rows", fail)
-        return closed
+        return closed._replace(latest="")  # The replicas would otherwise refuse the DELETE.
 
     def fail(*_):
         raise green.GreenletExit

@@ -145,8 +145,10 @@ def test_a_listed_object_gets_503_after_the_backfill_of_its_drives(make, layout,
         world.stale_after_passes(3)
         assert world.outcomes()[:2] in ([DAMAGED, DAMAGED], [DAMAGED, 412], [503, 412])
         check_store(world.nodes.directory)
-    accept_all_losses(world.nodes.directory)
-    assert (world.stale_after_passes(3), world.outcomes()[:2]) == (0, [404, 200])
+    for _ in range(2):  # If the key's drives stay stale until the first acceptance, only the second covers it.
+        accept_all_losses(world.nodes.directory)
+        stale_count = world.stale_after_passes(3)
+    assert (stale_count, world.outcomes()[:2]) == (0, [404, 200])
 
 
 def test_the_destination_of_a_lost_source_denies_nothing_before_it_has_the_ring_of_the_removal(make):
