@@ -40,6 +40,7 @@ from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.fragments.containers import ContainerChecks
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.part_powers import part_powers
+from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
@@ -421,14 +422,14 @@ def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater
         unresponsive=UnresponsiveServers.of(current_identity()),
     )
     peers, resender = ContainerRows(calls, clock.monotonic), None
-    rings = ObjectRings(cluster.swift_dir, cluster.policies)
+    rings = {policy.index: policy_ring(cluster.swift_dir, policy) for policy in cluster.policies}
     if settings.resend_interval:
         ip, port = surroundings.address
         resender = RowResender(
             settings.resend_interval,
             settings.recon_directory,
             LocalServer(local_addresses(ip), port),
-            rings,
+            ObjectRings(cluster.swift_dir, cluster.policies),
             lambda: ring.current,
             cluster.secrets,
             calls,
@@ -450,7 +451,7 @@ def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater
         ),
         OldestPending(settings.async_tracker_max_entries, settings.async_tracker_dump_count),
         resender=resender,
-        outlived=OutlivedWrites(ContainerChecks(calls, ring, cluster.secrets), lambda index: rings.reload().get(index)),
+        outlived=OutlivedWrites(ContainerChecks(calls, ring, cluster.secrets), lambda index: rings[index].current),
         part_power=part_powers(cluster.swift_dir, cluster.policies),
         queue=ExpiryQueue(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor

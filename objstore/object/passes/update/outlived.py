@@ -26,10 +26,10 @@ class SiftedRows(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class OutlivedWrites:
-    """object_ring: Returns the current ring of a policy index, or None if there is none."""
+    """object_ring: Returns the current ring of a policy index. It may raise RingFileError."""
 
     containers: ContainerChecks
-    object_ring: Callable[[int], Ring | None]
+    object_ring: Callable[[int], Ring]
 
     def sift(self, policy_index: int, rows: Sequence[AsyncPending]) -> SiftedRows:
         """Takes rows of one container. It queries the container only if one of them states its admission."""
@@ -46,8 +46,10 @@ class OutlivedWrites:
             proof = [reply for reply, info in zip(replies, infos, strict=True) if info.has_outlived(admitted)]
             if not proof:
                 sifted.sendable.append(row)
-            elif is_majority(proof, members) and (ring := self.object_ring(policy_index)) is not None:
+            elif is_majority(proof, members):
                 name, written_at = f"{container}/{row.update.obj}", Timestamp.parse(row.update.headers["x-timestamp"])
-                if self.containers.roll_back(ring, policy_index, name, written_at, with_row=with_row):
+                if self.containers.roll_back(
+                    self.object_ring(policy_index), policy_index, name, written_at, with_row=with_row
+                ):
                     sifted.rolled_back.append(row)
         return sifted
