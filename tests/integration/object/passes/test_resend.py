@@ -8,6 +8,7 @@ import pytest
 
 from objstore.container.passes.update import daemon as container_updater
 from objstore.container.passes.update.settings import ContainerUpdaterSettings
+from objstore.core.info import ADMITTED
 from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING
@@ -61,8 +62,8 @@ class World:
         counts = self.run(container_updater, "container-updater", ContainerUpdaterSettings, later_s)
         return sum(each.get("rolled_back", 0) for each in counts)
 
-    def change_without_row(self, method, name, stamp=None):
-        headers = [("Host", "x"), ("X-Timestamp", (stamp or self.services.clock.now()).internal)]
+    def change_without_row(self, method, name, stamp=None, more=()):
+        headers = [*more, ("Host", "x"), ("X-Timestamp", (stamp or self.services.clock.now()).internal)]
         body = b"body" if method == "PUT" else b""
         headers += [("Content-Type", "a/b"), ("Content-Length", str(len(body)))]
         place = self.services.object_place(0, "AUTH_a", "c", name)
@@ -146,6 +147,14 @@ def fail_put_and_replace_container(world, monkeypatch, headers=()):
         patch.setattr(row_quorum, "_PAUSES_S", ())
         assert world.proxy.put(f"{CONTAINER}/o", headers, body=b"late").status == 503
     assert (world.proxy.delete(CONTAINER).status, world.proxy.put(CONTAINER).status) == (204, 201)
+
+
+def test_the_row_of_a_failed_put_is_not_resent_to_the_next_container_of_its_name(world):
+    admitted = world.proxy.app.infos.container_now({}, "AUTH_a", "c").last_put
+    world.change_without_row("PUT", "o", more=[(ADMITTED, admitted)])
+    assert (world.proxy.delete(CONTAINER).status, world.proxy.put(CONTAINER).status) == (204, 201)
+    world.change_without_row("PUT", "new")
+    assert (world.resend(), world.listed()) == (1, [("new", 4)])
 
 
 def test_the_pending_row_of_a_failed_import_does_not_delete_the_repeated_one(world, monkeypatch):
