@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from html.parser import HTMLParser
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Protocol
 from urllib.parse import urlsplit
 
 from objstore.client.connections import Connections
@@ -57,7 +57,6 @@ class BytesBody:
         return (self.data,) if self.data else ()
 
 
-@runtime_checkable
 class StreamingResponse(Protocol):
     """A response whose body is either loaded into `body` or read in chunks.
 

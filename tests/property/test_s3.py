@@ -15,6 +15,7 @@ from objstore.s3.auth.payload import AwsChunkedReader, Payload
 from objstore.s3.auth.signature_v4 import canonical_query
 from objstore.s3.protocol.documents import parsed
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.query import Query
 from tests.s3.signing import unsigned_chunks
 from tests.support import bounds
 from tests.unit.s3.world import OK, World
@@ -154,4 +155,4 @@ def test_parameters_are_signed_the_same_in_any_order_and_encoding(pairs, random)
         return "&".join(f"{quote(name, errors='replace', safe=safe)}={quote(value, errors='replace', safe=safe)}"
                         for name, value in pairs)  # fmt: skip
 
-    assert canonical_query(query("")) == canonical_query(query("/:,'()!*$@"))
+    assert canonical_query(Query.parse(query(""))) == canonical_query(Query.parse(query("/:,'()!*$@")))

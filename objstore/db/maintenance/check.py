@@ -5,7 +5,6 @@ every path is wrong and every lookup misses, so a server would serve an empty cl
 everything.
 """
 
-import os
 import time
 from pathlib import Path
 
@@ -23,18 +22,6 @@ _SIDE_FILES = ("-journal", "-wal", "-shm")
 """Files that SQLite would apply on top of the database file."""
 _COLUMNS_OF_VIEWS = "SELECT 1 FROM sqlite_master AS kept, pragma_table_info(kept.name) WHERE kept.type = 'view'"
 """This fails if a view has lost a table, which the integrity check does not notice."""
-
-
-def path_matches(db_path: Path | str, secrets: HashSecrets) -> bool:
-    """Returns False if the names stored in a database, hashed with these secrets, do not match the name of its file.
-
-    An unreadable database proves nothing, so the result is True. The auditors quarantine such a file.
-    """
-    hash_hex = os.path.basename(db_path).removesuffix(".db").partition("_")[0]
-    try:
-        return secrets.hash_path(*names_in(db_path)) == hash_hex
-    except ValueError:
-        return True
 
 
 def names_in(db_path: Path | str) -> tuple[str, ...]:

@@ -147,7 +147,7 @@ def canonical_request(
         (
             environ["REQUEST_METHOD"],
             encoded(path.encode("latin-1"), "/"),
-            _canonical(query, sorts_values) if query.parameters else "",
+            canonical_query(query, sorts_values) if query.parameters else "",
             "".join(lines),
             ";".join(claim.signed_headers),
             payload_hash,
@@ -162,12 +162,8 @@ def with_target(canonical: str, target: str) -> str:
     return "\n".join((method, path, query, rest))
 
 
-def canonical_query(query: str) -> str:
+def canonical_query(query: Query, sorts_values: bool = True) -> str:
     """Returns the parameters, except for the signature, sorted and encoded by AWS's rule."""
-    return _canonical(Query.parse(query))
-
-
-def _canonical(query: Query, sorts_values: bool = True) -> str:
     pairs = [
         (encoded(name.encode("latin-1")), encoded(value.encode("latin-1")))
         for name, value, _ in query.parameters

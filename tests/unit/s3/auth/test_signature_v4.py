@@ -12,6 +12,7 @@ from objstore.core.s3_signing import ClaimV4
 from objstore.s3.auth import signature_v4
 from objstore.s3.auth.signature_v4 import claim_of_header, claim_of_query
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.query import Query
 from tests.s3.signing import Signer
 
 KEY_ID, SECRET = "AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"
@@ -100,7 +101,7 @@ def test_the_signer_of_the_tests_signs_as_in_awss_examples():
     ],
 )
 def test_the_parameters_as_they_are_signed(query, canonical):
-    assert signature_v4.canonical_query(query) == canonical
+    assert signature_v4.canonical_query(Query.parse(query)) == canonical
 
 
 @pytest.mark.parametrize(
