@@ -34,10 +34,10 @@ from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.pins import OF_OBJECT, has_lost, if_pins_are, stored_catalog
+from objstore.object_access.protection_check import protection_problem
 from objstore.object_access.request import is_enabled
 from objstore.object_access.store import Applied
 from objstore.object_access.terms import WriteTerms
-from objstore.object_access.unkept_segments import protection_problem
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire import container_info

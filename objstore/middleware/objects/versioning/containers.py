@@ -33,10 +33,10 @@ from objstore.middleware.objects.versioning.settings import VersionedWritesSetti
 from objstore.middleware.objects.versioning.trash import STORED_HEADER, TRASH_KEY, convert_trash, trash_of
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused
+from objstore.object_access.protection_check import protection_problem
 from objstore.object_access.quota_usage import hidden_bytes
 from objstore.object_access.request import ObjectRequest, info_of, is_enabled
 from objstore.object_access.subrequests import internal_environ
-from objstore.object_access.unkept_segments import protection_problem
 from objstore.object_layer.legacy import (
     HISTORY,
     STACK,
