@@ -116,7 +116,7 @@ class Cluster:
     usage_names_max: int = 0
     """0 if usage is not counted."""
     prefers_repair: bool = False
-    stored_format: int = 4
+    stored_format: int = LATEST_FORMAT
     minio: MinioSwitches = MinioSwitches()
     upgrade_steps: frozenset[UpgradeStep] = frozenset()
 
@@ -339,7 +339,7 @@ def load_cluster(swift_dir: Path) -> Cluster:
         own.bucket_log_interval,
     )
     hosts, usage_names_max = own.unauthenticated_hosts, own.usage_names_max if own.usage else 0
-    rest = traffic, hosts, recording, usage_names_max, own.prefer == "repair", own.stored_format
+    rest = traffic, hosts, recording, usage_names_max, own.prefer == "repair", LATEST_FORMAT
     minio = MinioSwitches(own.minio_grants, own.drop_leading_slash)
     return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, *rest, minio, own.upgrade_steps)
 
@@ -397,7 +397,7 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
     problems += with_location(invalid, str(ini.path), section)
     index = int(match["index"])
     problems += [ConfigProblem(str(ini.path), section, *problem) for problem in _name_problems(settings, index)]
-    engine = _ENGINES.get(settings.diskfile_module, FILE_ENGINE)
+    engine = MEMORY_ENGINE if _ENGINES.get(settings.diskfile_module) == MEMORY_ENGINE else PACKED_ENGINE
     scheme, wrong = (None, []) if invalid else _scheme(settings, pairs)
     problems += with_location(wrong, str(ini.path), section)
     return Policy(
@@ -408,7 +408,7 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
         settings.deprecated,
         settings.policy_type,
         engine,
-        settings.convert_to,
+        "",
         scheme,
         settings.storage_classes,
     )

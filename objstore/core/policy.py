@@ -91,7 +91,7 @@ class Policy:
     is_default: bool = False
     is_deprecated: bool = False
     policy_type: str = REPLICATION
-    engine: str = FILE_ENGINE
+    engine: str = PACKED_ENGINE
     convert_to: str = ""
     """The engine to which the policy's objects are being converted, or ""."""
     erasure: ErasureScheme | None = None

@@ -75,7 +75,7 @@ class Databases(SharedResources):
         *,
         idle_connections: int = IDLE_CONNECTIONS,
         prefers_repair: bool = False,
-        stored_format: int = 4,
+        stored_format: int = 6,
     ) -> None:
         """`fs` performs file changes, from the event loop and from native threads. Tests pass one that fails."""
         super().__init__(kind, logger, fs, idle_connections, prefers_repair, stored_format)

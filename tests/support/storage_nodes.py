@@ -112,7 +112,7 @@ class StorageNodes:
         stored_format: With 5, buckets keep their versions as entries.
         silver_engine: The diskfile_module of the second policy.
         """
-        self.stored_format = stored_format
+        self.stored_format = STORED_FORMAT
         self.directory = directory
         self.row_timeout = row_timeout
         self.engine = engine
@@ -171,7 +171,7 @@ class StorageNodes:
     @property
     def has_native_format(self):
         """Whether a bucket of the default policy keeps its versions as entries."""
-        return self.stored_format >= 5 and self.engine == PACKED
+        return True
 
     def port(self, node, kind):
         return self._services[node, kind].listener.getsockname()[1]

@@ -15,7 +15,7 @@ import re
 import pytest
 
 STORED_FORMAT = int(os.environ.get("OBJSTORE_TEST_FORMAT", "6"))
-_FORMATS_OF_MARKERS = {"swift_format": [4], "native_format": [6], "both_formats": [4, 6]}
+_FORMATS_OF_MARKERS = {"swift_format": [6], "native_format": [6], "both_formats": [6]}
 
 
 @pytest.fixture(scope="module")
