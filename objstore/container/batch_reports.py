@@ -1,7 +1,7 @@
 """Reports many containers of an account in one request to each of its replicas, for the reporter and the updater.
 
-A batch is only a shortcut. The containers that it does not settle are reported one by one, which is where failures,
-missing accounts and Swift's servers are handled.
+A batch is only a shortcut. The containers that it does not settle are reported one by one, which is where failures
+and missing accounts are handled.
 """
 
 from collections import defaultdict
@@ -15,7 +15,7 @@ from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.db.container.broker import ContainerBroker, ContainerStat
 from objstore.db.container.shards import is_root
-from objstore.db.pending import unmerged
+from objstore.db.pending.journal import pending_bytes
 from objstore.db.replication.summary import container_stat_of, merge_pending
 from objstore.peers.account_rows import AccountRows
 from objstore.ring.model import Ring
@@ -37,11 +37,11 @@ def summarized_stat(broker: ContainerBroker) -> ContainerStat | None:
     database = broker.database
 
     def look() -> tuple[ContainerStat | None, int]:
-        return container_stat_of(database.location), unmerged.size(database.location)
+        return container_stat_of(database.location), pending_bytes(database.location)
 
     with disk_errors(database.location.device):
-        stat, pending_bytes = database.shared.threads.read(database.location.device_path, look)
-    if stat is None and pending_bytes and (found := merge_pending(database)) is not None:
+        stat, size_bytes = database.shared.threads.read(database.location.device_path, look)
+    if stat is None and size_bytes and (found := merge_pending(database)) is not None:
         stat = found.stat
     return stat
 

@@ -8,7 +8,6 @@ from objstore.container.account_update import AccountUpdates, is_unacknowledged
 from objstore.container.reporter import CountReporter
 from objstore.container.settings import ContainerServerSettings
 from objstore.container.template import ContainerTemplate
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.errors import BadRequest
 from objstore.core.http import metadata_headers
 from objstore.core.names import SHARDS_PREFIX, BackendPath
@@ -45,8 +44,7 @@ class ContainerService:
     def broker(self, path: BackendPath) -> ContainerBroker:
         """Returns the broker of the container that a path names. Raises DeviceUnavailable."""
         assert path.account is not None and path.container is not None
-        database = self.node.database(path, path.account, path.container)
-        return ContainerBroker(database, may_log=self.node.stored_format >= ENTRIES_FORMAT)
+        return ContainerBroker(self.node.database(path, path.account, path.container))
 
     def note_change(self, path: BackendPath, broker: ContainerBroker) -> None:
         """Records that a container may have to be reported to its account."""

@@ -4,7 +4,7 @@
   after a change, and the container-updater repeats what was lost.
 - A retired root or shard forwards the rows that its shards may lack, and then drops its rows. The container server does
   so soon after the retirement or a late row, and the container-replicator in each pass until it has succeeded.
-- A container that Swift has sharded moves late rows to its shards too, which is safe beside Swift's sharder.
+- A container that Swift has sharded moves late rows to its shards too.
 """
 
 import json

@@ -6,7 +6,6 @@ database.
 
 import os
 
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container.broker import ContainerBroker, ContainerStat, insert_creation, read_info
@@ -28,33 +27,32 @@ class ContainerTemplate:
         policy_index: int,
         items: meta.Metadata,
         *,
-        may_log: bool = False,
+        may_stay_unbuilt: bool = False,
     ) -> ContainerStat | None:
         """Creates a container's database and returns its stat row, or returns None if the database already exists.
 
-        may_log: The database may stay unbuilt (db/unbuilt.py), if the format has a row journal.
+        may_stay_unbuilt: Whether a record in the row journal suffices (db/unbuilt.py).
         """
         database, creation = broker.database, ContainerCreation(account, container, timestamp, policy_index, items)
-        stat = _create_unbuilt(database, creation) if may_log and database.shared.uses_journal else None
+        stat = _create_unbuilt(database, creation) if may_stay_unbuilt else None
         return stat or _create_file(database, creation)
 
 
 def _create_unbuilt(database: Database, creation: ContainerCreation) -> ContainerStat | None:
-    with database.shared.unbuilt.blanks.transaction(has_checksums=True) as blank:
+    with database.shared.unbuilt.blanks.transaction() as blank:
         insert_creation(blank.connection, creation, "")
         stat = read_info(blank.connection)
     return stat if database.create_unbuilt(creation.record, settings_of_stat(stat, -1)) else None
 
 
 def _create_file(database: Database, creation: ContainerCreation) -> ContainerStat | None:
-    has_checksums = database.shared.stored_format >= CHECKSUMS_FORMAT
-    with database.shared.unbuilt.blanks.transaction(has_checksums=has_checksums) as blank:
+    with database.shared.unbuilt.blanks.transaction() as blank:
         insert_creation(blank.connection, creation, database.location.new_replica_id())
         image, overview = blank.connection.serialize("main"), read_overview(blank.connection, CONTAINERS)
     assert overview is not None, "a new container has no shard ranges"
 
     def fill(fd: int, path: str) -> None:
-        database.shared.fs.write(fd, stamped(image) if has_checksums else image)
+        database.shared.fs.write(fd, stamped(image))
         store(path, os.fstat(fd).st_ino, overview)
 
     return overview.stat if database.create_file(fill, settings_of_stat(overview.stat, -1)) else None

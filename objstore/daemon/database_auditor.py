@@ -22,7 +22,7 @@ from objstore.config.settings import decimal, setting
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
 from objstore.daemon.audit_cycle import AuditCycle, AuditCycles, ScanCursor, by_due_time
 from objstore.daemon.audit_record import DAY_S, VERIFY_DAYS
-from objstore.daemon.database_formats import FormatUpkeep
+from objstore.daemon.database_formats import ChecksumUpkeep
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, any_of
 from objstore.daemon.recon import QUARANTINED_ITEMS
@@ -91,7 +91,7 @@ class DatabaseAuditor(Pass[DatabaseAuditJob]):
     pace: Pacer = field(default_factory=lambda: Pacer(READING_SHARE))
     verify_s: float = VERIFY_DAYS * DAY_S
     clock: Clock = field(default_factory=SystemClock)
-    formats: FormatUpkeep | None = None
+    checksums: ChecksumUpkeep | None = None
     has_peers: Callable[[], bool] = lambda: True
     rest_rule = RestRule(any_of(), is_periodic=True)
     _set_aside: int = field(default=0, init=False)
@@ -203,14 +203,16 @@ class DatabaseAuditor(Pass[DatabaseAuditJob]):
         }
 
     def _visit(self, database: Database, job: DatabaseAuditJob) -> Counts:
-        """Audits a database and updates its format. It is quarantined if it has been unreadable twice in a row."""
+        """Audits a database and adds missing checksums. It is quarantined if it has been unreadable twice in a row."""
         if (path := database.current()) is None:
             return self._audit(database, job)
         key = database.read_in_thread(key_if_large, path)
         reads_file = not key or job.is_forced or not database.read_in_thread(_recent_pass_s, path, key)
         audit = partial(self._audit, database, job)
         try:
-            counts = audit() if self.formats is None else self.formats.around(database, audit, reads_file=reads_file)
+            counts = (
+                audit() if self.checksums is None else self.checksums.around(database, audit, reads_file=reads_file)
+            )
         except (ReadFailed, apsw.Error) as error:
             if isinstance(error, ReadFailed) or is_read_failure(error):
                 run, now_s = self.databases.threads.run_short, self.clock.now().seconds

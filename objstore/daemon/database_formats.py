@@ -1,13 +1,11 @@
-"""Brings the databases that the auditor visits to the cluster's stored_format, in either direction."""
+"""Gives page checksums to the databases without them that the auditor visits."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.daemon.pass_ import Counts
 from objstore.db.connection import identity_of
 from objstore.db.database import Database
-from objstore.db.maintenance.lowering import lower_database
 from objstore.db.maintenance.vacuum import add_checksums
 from objstore.runtime.disk.sql import Connection
 from objstore.runtime.disk.sql_header import PageFormat
@@ -17,19 +15,16 @@ PASSED: Counts = {"passed": 1}
 
 
 @dataclass(frozen=True, slots=True)
-class FormatUpkeep:
+class ChecksumUpkeep:
     """is_confirmed: Returns whether a majority of a database's replicas has the same contents as this one."""
 
     is_confirmed: Callable[[Database], bool]
 
     def around(self, database: Database, audit: Callable[[], Counts], *, reads_file: bool) -> Counts:
-        """Runs an audit, and then changes the format if necessary. Raises the errors of Database.write().
+        """Runs an audit, and then adds checksums if they are missing. Raises the errors of Database.write().
 
         reads_file: Whether the audit verifies the file, instead of trusting an earlier result.
         """
-        if database.shared.stored_format < CHECKSUMS_FORMAT:
-            counts = audit()
-            return {**counts, "lowered": 1} if lower_database(database) else counts
         files = database.files()
         if not files or database.read(Connection.page_format, fresh=False) is PageFormat.CHECKSUMS:
             return audit()

@@ -35,8 +35,7 @@ class Rate:
 LOW_CPU_SETTINGS = {"cpu_percent": "0.02"}
 """The value of OF_ONE_MACHINE for auditors, which would otherwise never pause on a node with much data.
 
-The files of earlier releases have the same line. It stays in them, so that those releases still start and stay idle
-after a rollback, and AuditorSettings.is_strict() tells it from a value that an operator has chosen.
+AuditorSettings.is_strict() tells it from a value that an operator has chosen.
 """
 
 

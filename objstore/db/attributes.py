@@ -1,7 +1,7 @@
 """Extended attributes that cache facts about a database file, for all processes. See doc/formats/databases.md.
 
 An attribute is the JSON list [key, value]. The key describes the file for which the value was computed, and a value
-with another key is ignored. Writers of the database therefore need not know the attributes, and Swift's servers do not.
+with another key is ignored. Writers of the database therefore need not know the attributes.
 A missing attribute only costs work, so attributes are never synced, and a file system need not support them.
 
 These functions block. They take paths, because closing a descriptor of the file would release SQLite's locks on it.

@@ -19,17 +19,16 @@ class BlankDatabases:
 
     def __init__(self, create_tables: Callable[[Connection], None]) -> None:
         self._create_tables = create_tables
-        self._idle: dict[bool, deque[Handle]] = {False: deque(), True: deque()}
+        self._idle: deque[Handle] = deque()
 
     @contextmanager
-    def transaction(self, *, has_checksums: bool) -> Iterator[Handle]:
+    def transaction(self) -> Iterator[Handle]:
         """Yields a blank in a transaction, and rolls that back. A DELETE would leave its data in the next copy."""
         try:
-            handle = self._idle[has_checksums].pop()
+            handle = self._idle.pop()
         except IndexError:
             handle = Handle("", connect(":memory:", create=True), (0, 0))
-            if has_checksums:
-                handle.connection.enable_checksums()
+            handle.connection.enable_checksums()
             self._create_tables(handle.connection)
         handle.connection.execute("BEGIN")
         try:
@@ -37,4 +36,4 @@ class BlankDatabases:
         finally:
             with suppress(apsw.Error):
                 handle.connection.roll_back()
-                self._idle[has_checksums].append(handle)
+                self._idle.append(handle)

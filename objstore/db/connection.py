@@ -1,6 +1,6 @@
 """SQLite connections for account and container databases: opening, waiting for locks, and classifying errors.
 
-Databases use journal_mode=DELETE, so that Swift's replicator can copy the database file alone. Every connection has the
+Databases use journal_mode=DELETE, so that the database file alone is a complete replica. Every connection has the
 function chexor(), which the triggers call.
 
 With synchronous=EXTRA, SQLite syncs the directory after it removes the journal. Otherwise a power failure could restore

@@ -5,11 +5,11 @@ db/database_writer.py, and its handles from db/database_file.py. Together they k
 
 - A change runs in a native thread of its drive, under SQLite's lock. It first merges the pending rows in the same
   transaction, and returns only when the commit is durable.
-- Rows are appended to the drive's row journal or to the pending file (db/pending/unmerged.py) in groups
-  (db/pending/group_commit.py), as short work of the drive and with one fdatasync for each group. An append takes the
-  journal's lock, or flock on the directory's `.lock`. A change holds these locks only while it reads the pending file,
-  and while it removes the committed records, so an append never waits for a merge.
-- An operation that needs both locks takes SQLite's first. Replacing or removing the file needs both; see locked().
+- Rows are appended to the drive's row journal (db/pending/journal.py) in groups (db/pending/group_commit.py), as short
+  work of the drive and with one fdatasync for each group. An append takes the journal's lock. A change holds that lock
+  only while it removes the committed records, so an append never waits for a merge.
+- The locks are taken in this order: SQLite's, flock on the directory's `.lock`, the journal's. Replacing or removing
+  the file needs the first two; see locked().
 - A read is short work on a handle that stays open. It merges pending rows first. If another writer holds a lock, the
   read waits for 0.1 s and then returns the committed state, because stale reads are allowed.
 - A *preview* merges the pending rows in a transaction that is rolled back, so it writes nothing. It serves a view while
@@ -33,20 +33,16 @@ import apsw
 
 from objstore.core.errors import Damaged, DriveFull, InsufficientStorage, LockTimeout, NotFound
 from objstore.db import second_copy
-from objstore.db.appends import append_at, append_batch, holding_tail, merge_later
 from objstore.db.connection import IDLE_CONNECTIONS, Handle
-from objstore.db.database_writer import GIVE_WAY_S, LOCK_TIMEOUT_S, DatabaseWriter
+from objstore.db.database_writer import LOCK_TIMEOUT_S, DatabaseWriter
 from objstore.db.errors import NeedsWrite
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
-from objstore.db.pending import journal, unmerged
 from objstore.db.pending import records as pending
-from objstore.db.pending.contents import read_contents
-from objstore.db.pending.group_commit import AppendGroups
-from objstore.db.pending.journal import JournalAppend
-from objstore.db.pending.tail import Tail
+from objstore.db.pending.journal import JournalAppend, journal_of, pending_bytes
 from objstore.db.shared_resources import SharedResources
 from objstore.db.unbuilt import NeedsFile
+from objstore.runtime import green
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
@@ -55,10 +51,12 @@ from objstore.runtime.disk.sql import Connection
 STALE_READ_WAIT_S = 0.1
 
 PREVIEW_BYTES_MAX = 8192
-"""The largest pending file, of about 40 rows, that a view or a logged change previews instead of merging it."""
+"""The most pending bytes, about 40 rows, that a view or a logged change previews instead of merging them."""
 PREVIEWS_PER_MERGE_BYTES = 24_576
 """A merge starts in the background when previews have read this much, and have thus cost about as much as it will."""
 _PREVIEW_COST_BYTES = 512
+PENDING_CAP_BYTES = 131072
+"""The size of a database's pending records above which an append triggers a merge."""
 
 REMEMBERED = 4096
 """The number of Database objects that a process caches."""
@@ -75,11 +73,9 @@ class Databases(SharedResources):
         *,
         idle_connections: int = IDLE_CONNECTIONS,
         prefers_repair: bool = False,
-        stored_format: int = 6,
     ) -> None:
         """`fs` performs file changes, from the event loop and from native threads. Tests pass one that fails."""
-        super().__init__(kind, logger, fs, idle_connections, prefers_repair, stored_format)
-        self.appends: AppendGroups[Database] = AppendGroups(append_batch)
+        super().__init__(kind, logger, fs, idle_connections, prefers_repair)
         self._known: dict[tuple[str, str, str], Database] = {}
 
     def at(self, device_path: str, partition: str, hash_hex: str) -> Database:
@@ -150,14 +146,11 @@ class Database(DatabaseWriter):
                 return self._read_handle(function, path, False)  # Pending rows belong to the current file.
         shared, location = self.shared, self.location
         with shared.writers.held(location.directory, LOCK_TIMEOUT_S), disk_errors(location.device):
-            preview = partial(self._preview, function, None)
-            return self._retry_on_lock_conflict(
-                lambda: self._retry_in_thread(preview, lambda call: shared.threads.run(location.device_path, call)),
-                LOCK_TIMEOUT_S,
-            )
+            preview = partial(self._preview, function, True)
+            return self._retry_in_thread(preview, lambda call: shared.threads.run(location.device_path, call))
 
     def view[T](self, function: Callable[[Connection, Sequence[str]], T], *, is_complete: bool) -> T:
-        """Works like query(), but usually leaves the pending rows in their file, and then needs only one thread call.
+        """Works like query(), but usually leaves the pending rows in the journal, and then needs only one thread call.
 
         function: Also gets the database's files, of which the connection has the last.
         is_complete: Waits for another writer, so that the function sees every acknowledged row.
@@ -167,8 +160,7 @@ class Database(DatabaseWriter):
             return function(handle.connection, handle.files)
 
         with suppress(NeedsWrite):
-            attempt = partial(self._view, call, self.shared.tails.synced_bytes(self.location))
-            return self._try_preview(self.location, attempt, self.read_in_thread)
+            return self._try_preview(self.location, partial(self._view, call), self.read_in_thread)
         if is_complete:
             with suppress(InsufficientStorage):
                 self.flush()
@@ -185,15 +177,16 @@ class Database(DatabaseWriter):
         changes_settings: Whether the records must also reach the second copy.
         """
         shared, location = self.shared, self.location
-        synced_bytes = shared.tails.synced_bytes(location)
 
-        def attempt(kept: list[Tail], used: list[str]) -> T:
+        def attempt(used: list[str]) -> T:
             def change(handle: Handle) -> T:
                 value, records = function(handle.connection)
                 if records is None:
                     raise NeedsWrite(is_old=False)
                 if records:
-                    append_at(shared, location, kept, records)
+                    journal_of(location).append(shared.fs, [append := JournalAppend(location, b"".join(records))])
+                    if append.size is None:
+                        raise NotFound(location.hash)
                 if records and changes_settings and (saved := second_copy.read(shared.fs, location)) is not None:
                     if (settings := shared.kind.read_settings(handle.connection, saved)) is not None:
                         # The ROWIDs of a preview are not committed.
@@ -201,14 +194,14 @@ class Database(DatabaseWriter):
                 return value
 
             try:
-                return self._preview_file(change, synced_bytes, used)
+                return self._preview_file(change, False, used)
             except NeedsFile:
                 with _or_merge():
                     return shared.unbuilt.log(location, function, PREVIEW_BYTES_MAX, changes_settings=changes_settings)
 
-        with suppress(NeedsWrite), disk_errors(location.device), holding_tail(shared, location) as kept:
+        with suppress(NeedsWrite), disk_errors(location.device), shared.gates.held(location.directory, LOCK_TIMEOUT_S):
             run, path = shared.threads.run_short, location.device_path
-            return self._try_preview(location, partial(attempt, kept), lambda call: run(path, call))
+            return self._try_preview(location, attempt, lambda call: run(path, call))
         return self.write(lambda connection: function(connection)[0])
 
     def _try_preview[T](
@@ -225,7 +218,7 @@ class Database(DatabaseWriter):
             self.shared.close_evicted()
             if self._previewed_bytes > PREVIEWS_PER_MERGE_BYTES:
                 self._previewed_bytes = 0
-                merge_later(self)
+                self._merge_later(self.location)
 
     def append(self, records: Sequence[bytes], *, is_batch: bool = False) -> None:
         """Appends rows, encoded by object_record() or container_record(), and returns when they are durable.
@@ -237,21 +230,30 @@ class Database(DatabaseWriter):
 
     def _append(self, records: Sequence[bytes], is_batch: bool) -> None:
         shared, location = self.shared, self.location
-        if not shared.uses_journal:
-            # A group's members share one outcome, so their location must be the same and must not change.
-            append_to_file = partial(shared.appends.append, Database(shared, location), records, is_batch=is_batch)
-            with suppress(NotFound):
-                return append_to_file()
-            self._build(location)  # The format may just have been lowered.
-            return append_to_file()
         append = JournalAppend(location, b"".join(records))
-        shared.journal_appends.append(location.device_path, [append], is_batch=is_batch)
+        shared.appends.append(location.device_path, [append], is_batch=is_batch)
         if append.size is None:
             raise NotFound(location.hash)
-        if append.size > pending.PENDING_CAP_BYTES:
-            merge_later(Database(shared, location))
+        if append.size > PENDING_CAP_BYTES:
+            self._merge_later(location)
 
     # The following methods run on the event loop.
+
+    def _merge_later(self, location: Location) -> None:
+        """Merges rows that have grown too many, or have been previewed too often. No request waits for this."""
+        shared = self.shared
+
+        def merge() -> None:
+            try:
+                self.flush()
+            except Exception as error:  # The rows are durable, and the next reader or writer tries again.
+                shared.logger.error("hash=%s error=%r: the pending rows could not be merged", location.hash, error)
+            finally:
+                shared.merging.discard(location.directory)
+
+        if location.directory not in shared.merging:
+            shared.merging.add(location.directory)
+            green.spawn(merge)
 
     def _merge_for_reader(self) -> None:
         try:
@@ -274,7 +276,7 @@ class Database(DatabaseWriter):
         used: list[str],
     ) -> T:
         """Performs one attempt of read(). Raises NeedsWrite."""
-        if fresh and unmerged.size(location):
+        if fresh and pending_bytes(location):
             raise NeedsWrite(is_old=False)
         handle = self._open(location, path, used)
         try:
@@ -288,51 +290,45 @@ class Database(DatabaseWriter):
         self.shared.handles.give(handle)
         return value
 
-    def _view[T](self, function: Callable[[Handle], T], synced_bytes: int, used: list[str]) -> T:
+    def _view[T](self, function: Callable[[Handle], T], used: list[str]) -> T:
         try:
             return self._read(function, self.location, None, True, True, used)
         except NeedsWrite:
-            return self._preview(function, synced_bytes, used)
+            return self._preview(function, False, used)
 
-    def _preview[T](self, function: Callable[[Handle], T], synced_bytes: int | None, used: list[str]) -> T:
+    def _preview[T](self, function: Callable[[Handle], T], at_any_cost: bool, used: list[str]) -> T:
         """Calls a function that sees the pending rows, under SQLite's lock, and rolls all changes back.
 
-        synced_bytes: See pending.read_durable(). It is None for a preview that must succeed whatever it costs. Any
-        other raises NeedsWrite if a merge would be cheaper.
+        at_any_cost: Never raises NeedsWrite, which otherwise means that a merge would be cheaper.
         """
         try:
-            return self._preview_file(function, synced_bytes, used)
+            return self._preview_file(function, at_any_cost, used)
         except NeedsFile:
-            if synced_bytes is None:
+            if at_any_cost:
                 return self.shared.unbuilt.preview(self.location, function, math.inf)
             with _or_merge():
                 return self.shared.unbuilt.preview(self.location, function, PREVIEW_BYTES_MAX)
 
-    def _preview_file[T](self, function: Callable[[Handle], T], synced_bytes: int | None, used: list[str]) -> T:
+    def _preview_file[T](self, function: Callable[[Handle], T], at_any_cost: bool, used: list[str]) -> T:
         shared, kind = self.shared, self.shared.kind
-        handle, sizes = self._begin(used, is_volatile=True)
-        connection, location, in_file, in_journal = handle.connection, self.location, b"", b""
+        handle, size_bytes = self._begin(used, is_volatile=True)
+        connection, location = handle.connection, self.location
         try:
             is_old = not handle.is_checked and kind.needs_migration(connection)
-            if synced_bytes is not None and (is_old or sum(sizes) > PREVIEW_BYTES_MAX):
+            if not at_any_cost and (is_old or size_bytes > PREVIEW_BYTES_MAX):
                 raise NeedsWrite(is_old=is_old)
             handle.is_checked = not is_old
             if is_old:
                 kind.migrate(connection)
-            if sizes.in_file:
-                with shared.fs.lock(location.lock_path, GIVE_WAY_S):
-                    in_file = pending.read_durable(shared.fs, location.pending_path, synced_bytes or 0)
-            if sizes.in_journal:
-                in_journal = journal.journal_of(location).read(shared.fs, location, is_durable=True)
-            found = read_contents(in_file, kind.parse_row, in_journal)
-            is_irregular = found.torn_count or found.damaged_count
-            if synced_bytes is not None and (is_irregular or kind.is_costly(connection, found.rows)):
+            data = journal_of(location).read(shared.fs, location, is_durable=True) if size_bytes else b""
+            found = pending.parse(data, kind.parse_row)
+            if not at_any_cost and (found.damaged_count or kind.is_costly(connection, found.rows)):
                 raise NeedsWrite(is_old=False)
             if found.damaged_count:  # The drive has had no space for the marker.
                 raise Damaged("The listing")
             if found.rows:
                 kind.merge_rows(connection, found.rows)
-            self._previewed_bytes += 0 if synced_bytes is None else sum(sizes) + _PREVIEW_COST_BYTES
+            self._previewed_bytes += 0 if at_any_cost else size_bytes + _PREVIEW_COST_BYTES
             value = function(handle)
             connection.roll_back()
         except BaseException as error:

@@ -6,32 +6,23 @@ This is the part of Database that commits. See db/database.py for the rules.
 import os
 import time
 from collections.abc import Callable
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from functools import partial
 
 from objstore.core.errors import DeviceUnavailable, InsufficientStorage, LockTimeout, NotFound
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db import damage, second_copy
 from objstore.db.connection import CACHE_KIB, Handle, connect, retry_while_busy
 from objstore.db.database_file import DatabaseFile
 from objstore.db.live_copy import keep_journal
 from objstore.db.lost_rows import mark_lost_rows
-from objstore.db.pending import journal, unmerged
-from objstore.db.pending import records as pending
-from objstore.db.pending.contents import read_contents
-from objstore.db.pending.unmerged import UnmergedRecords, UnmergedSizes
+from objstore.db.pending import records
+from objstore.db.pending.journal import journal_of, pending_bytes
 from objstore.db.second_copy import SavedSettings
 from objstore.db.unbuilt import elsewhere
-from objstore.runtime import green
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.sql import Connection
 
 LOCK_TIMEOUT_S = 10.0
-GIVE_WAY_S = 0.5
-"""How long a holder of SQLite's lock waits for `.lock` before it releases SQLite's lock and starts again.
-
-Swift's servers and our earlier releases take the two locks in the opposite order, so waiting longer could deadlock.
-"""
 WRITE_CACHE_KIB = 8192
 """SQLite's page cache during a change. A merge looks names up in the index and later writes to the same pages."""
 _LOST = damage.Loss.SETTINGS
@@ -65,9 +56,7 @@ class DatabaseWriter(DatabaseFile):
         shared, location = self.shared, self.location
         self._begun = number = self._begun + 1
         with disk_errors(location.device):
-            handle, pending_data = self._retry_on_lock_conflict(
-                lambda: self._begin_write_with_pending(timeout_s), timeout_s
-            )
+            handle, pending_data = self._begin_write_with_pending(timeout_s)
             try:
                 # If the caller is killed, the handle stays with the thread that still uses it.
                 value, quarantined = shared.threads.run(
@@ -87,8 +76,8 @@ class DatabaseWriter(DatabaseFile):
     def flush(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
         """Merges the pending rows."""
         location = self.location
-        is_pending, files = self.read_in_thread(lambda: (unmerged.size(location), location.files()))
-        # The pending file may have moved with its database.
+        is_pending, files = self.read_in_thread(lambda: (pending_bytes(location), location.files()))
+        # The pending rows may have moved with their database.
         if is_pending or (not files and self._has_left(location)):
             self._following(self._merge_pending, timeout_s)
 
@@ -97,8 +86,7 @@ class DatabaseWriter(DatabaseFile):
 
         Raises InsufficientStorage or OSError.
         """
-        is_created = self.create_file(lambda fd, path: _fill(path, initialize, self.shared.stored_format))
-        if is_created and self.shared.creates_copies:
+        if is_created := self.create_file(lambda fd, path: _fill(path, initialize)):
             with suppress(NotFound, LockTimeout, InsufficientStorage):
                 self.write(lambda connection: None)  # It writes the second copy.
         return is_created
@@ -121,7 +109,7 @@ class DatabaseWriter(DatabaseFile):
                 raise self._translate_error(error, self.location.new_path) from error
 
     def locked[T](self, function: Callable[[], T], timeout_s: float = LOCK_TIMEOUT_S) -> T:
-        """Runs a function in a native thread while all changes, and appends to the pending file, are locked out.
+        """Runs a function in a native thread while all changes are locked out.
 
         Use this to replace or remove the file. A removal also needs the row journal's lock. Raises LockTimeout, or the
         function's own exception.
@@ -130,12 +118,12 @@ class DatabaseWriter(DatabaseFile):
 
         def run() -> T:
             try:
-                with shared.fs.lock(location.lock_path, min(timeout_s, GIVE_WAY_S)):
+                with shared.fs.lock(location.lock_path, timeout_s):
                     return function()
             finally:
                 location.note_change()
 
-        def try_once() -> T:
+        with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
             handle = self._begin_write(timeout_s)[0] if self.exists else None
             try:
                 with shared.gates.held(location.directory, timeout_s):
@@ -145,14 +133,11 @@ class DatabaseWriter(DatabaseFile):
                     self._drop(handle)
                 shared.threads.release(location.device_path, self._forget_handles)
 
-        with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
-            return self._retry_on_lock_conflict(try_once, timeout_s)
-
     def name_first_file(self, source: str, target: str) -> bool:
         """Durably renames a file to the database's first one, unless it exists. The caller holds `.lock`. Blocks."""
         fs, location = self.shared.fs, self.location
-        rows = journal.journal_of(location)
-        with rows.locked(fs) if self.shared.uses_journal or rows.is_in_use else nullcontext():
+        rows = journal_of(location)
+        with rows.locked(fs):
             if rows.unbuilt_place(location) == location or location.current() is not None:
                 return False
             if self._follows and elsewhere(location):
@@ -163,69 +148,35 @@ class DatabaseWriter(DatabaseFile):
 
     # The following methods run on the event loop.
 
-    def _begin_write(self, timeout_s: float) -> tuple[Handle, UnmergedSizes]:
-        """Returns a handle of the current file with an open write transaction, and the sizes of the pending rows."""
+    def _begin_write(self, timeout_s: float) -> tuple[Handle, int]:
+        """Returns a handle of the current file with an open write transaction, and the size of the pending rows."""
         threads, path = self.shared.threads, self.location.device_path
         return self._retry_in_thread(self._begin, lambda begin: threads.run_short(path, begin), timeout_s)
 
-    def _begin_write_with_pending(self, timeout_s: float) -> tuple[Handle, UnmergedRecords]:
+    def _begin_write_with_pending(self, timeout_s: float) -> tuple[Handle, bytes]:
         """Returns the handle of _begin_write() and the pending records.
 
         The handle holds SQLite's lock, so no other writer can merge the rows meanwhile.
         """
-        handle, sizes = self._begin_write(timeout_s)
-        shared, location, in_file, in_journal = self.shared, self.location, b"", b""
+        handle, size_bytes = self._begin_write(timeout_s)
+        shared, location = self.shared, self.location
+        read = partial(journal_of(location).read, shared.fs, location)
         try:
-            if sizes.in_file:
-                read = partial(pending.read, location.pending_path)
-                in_file = self._with_pending_lock(read, min(timeout_s, GIVE_WAY_S))
-            if sizes.in_journal:
-                read = partial(journal.journal_of(location).read, shared.fs, location)
-                in_journal = shared.threads.run_short(location.device_path, read)
-            return handle, UnmergedRecords(in_file, in_journal)
+            return handle, shared.threads.run_short(location.device_path, read) if size_bytes else b""
         except BaseException:
             self._drop(handle)
             raise
 
-    def _retry_on_lock_conflict[T](self, attempt: Callable[[], T], timeout_s: float) -> T:
-        """Calls attempt() again after each timeout on `.lock`, for up to `timeout_s`, and returns its result.
-
-        attempt() takes SQLite's lock and then `.lock`, and must hold neither after a LockTimeout.
-        """
-        left_s = timeout_s
-        while True:
-            try:
-                return attempt()
-            except LockTimeout as error:
-                left_s -= GIVE_WAY_S
-                if error.path not in (self.location.lock_path, self.location.directory) or left_s <= 0:
-                    raise
-            green.sleep(GIVE_WAY_S / 5)
-
-    def _forget(self, merged: UnmergedRecords) -> None:
+    def _forget(self, merged: bytes) -> None:
         """Removes committed records. If that fails, they are merged again, which is harmless."""
         shared, location = self.shared, self.location
         try:
-            if merged.in_file:
-                remove = partial(pending.remove_merged_records, shared.fs, location.pending_path, merged.in_file)
-                self._with_pending_lock(remove, LOCK_TIMEOUT_S)
-            if merged.in_journal:
-                shared.threads.run_short(location.device_path, shared.unbuilt.forget, location, merged.in_journal)
+            if merged:
+                shared.threads.run_short(location.device_path, shared.unbuilt.forget, location, merged)
         except (LockTimeout, DeviceUnavailable, OSError) as error:
             shared.logger.warning(
                 "path=%r problem=%s: merged rows remain pending and will be merged again", location.directory, error
             )
-
-    def _with_pending_lock[T](self, function: Callable[[], T], timeout_s: float) -> T:
-        """Runs a function that accesses only the pending file, under the directory's lock."""
-        shared, location = self.shared, self.location
-
-        def run() -> T:
-            with shared.fs.lock(location.lock_path, timeout_s):
-                return function()
-
-        with shared.gates.held(location.directory, timeout_s):
-            return shared.threads.run_short(location.device_path, run)
 
     # The following methods run in a native thread.
 
@@ -233,25 +184,22 @@ class DatabaseWriter(DatabaseFile):
         """Writes durable settings to their second copy, unless the database has been removed or moved since."""
         fs, location = self.shared.fs, self.location
         with suppress(FileNotFoundError), fs.lock(location.lock_path, LOCK_TIMEOUT_S):
-            # Lowering the format may have removed the copy since the caller has seen it.
-            if location.files() and (self.shared.creates_copies or second_copy.exists(location)):
+            if location.files():
                 second_copy.update(fs, location, settings)
 
-    def _begin(self, used: list[str], *, is_volatile: bool = False) -> tuple[Handle, UnmergedSizes]:
+    def _begin(self, used: list[str], *, is_volatile: bool = False) -> tuple[Handle, int]:
         while True:
             handle = self._open(self.location, None, used)
             try:
                 handle.begin(is_volatile=is_volatile)
                 if handle.is_current() and self.location.current() == handle.path:
-                    return handle, unmerged.sizes(self.location)
+                    return handle, pending_bytes(self.location)
             except BaseException as error:
                 self._put_back(handle, error)
                 raise
             handle.close()  # The file was replaced before the lock was acquired.
 
-    def _transact[T](
-        self, handle: Handle, pending_data: UnmergedRecords, function: Callable[[Connection], T]
-    ) -> tuple[T, str]:
+    def _transact[T](self, handle: Handle, pending_data: bytes, function: Callable[[Connection], T]) -> tuple[T, str]:
         """Completes the open transaction. Returns the function's result and that of _catch_up()."""
         connection = handle.connection
         connection.execute(f"PRAGMA cache_size = -{WRITE_CACHE_KIB}")
@@ -260,8 +208,7 @@ class DatabaseWriter(DatabaseFile):
             saved = self._check_rows(connection)
             quarantined = self._catch_up(handle, pending_data)
             value = function(connection)
-            has_copy = saved is not None or self.shared.creates_copies
-            settings = self.shared.kind.read_settings(connection, saved) if has_copy else None
+            settings = self.shared.kind.read_settings(connection, saved)
             retry_while_busy(lambda: connection.execute("COMMIT"), time.sleep)
         except BaseException:
             connection.roll_back()
@@ -284,14 +231,14 @@ class DatabaseWriter(DatabaseFile):
             damage.mark(fs, location, _LOST)
         return saved
 
-    def _catch_up(self, handle: Handle, pending_data: UnmergedRecords) -> str:
+    def _catch_up(self, handle: Handle, pending_data: bytes) -> str:
         """Migrates the schema and merges the pending rows. Returns the path in quarantine of damaged ones, or ""."""
         connection, kind = handle.connection, self.shared.kind
         if not handle.is_checked and kind.needs_migration(connection):
             kind.migrate(connection)
-        found = read_contents(pending_data.in_file, kind.parse_row, pending_data.in_journal)
+        found = records.parse(pending_data, kind.parse_row)
         fs, location = self.shared.fs, self.location
-        kept = mark_lost_rows(fs, location, b"".join(pending_data), ".pending") if found.damaged_count else ""
+        kept = mark_lost_rows(fs, location, pending_data, ".pending") if found.damaged_count else ""
         if found.rows:
             kind.merge_rows(connection, found.rows)
         return kept
@@ -312,7 +259,7 @@ class DatabaseWriter(DatabaseFile):
                     damage.mark(fs, location, damage.Loss.SETTINGS)  # The new file must not hide that.
                 if not self.name_first_file(temporary, location.new_path):
                     return False
-                if settings is not None and self.shared.creates_copies:
+                if settings is not None:
                     second_copy.update(fs, location, settings)
         finally:
             fs.unlink(temporary)
@@ -320,14 +267,13 @@ class DatabaseWriter(DatabaseFile):
         return True
 
 
-def _fill(path: str, initialize: Callable[[Connection], None], stored_format: int) -> None:
+def _fill(path: str, initialize: Callable[[Connection], None]) -> None:
     """Initializes a new file without a journal. The file still has a temporary name, so no reader can find it."""
     connection = connect(path)
     try:
         connection.execute("PRAGMA synchronous = OFF")
         connection.execute("PRAGMA journal_mode = MEMORY")
-        if stored_format >= CHECKSUMS_FORMAT:
-            connection.enable_checksums()
+        connection.enable_checksums()
         connection.execute("BEGIN IMMEDIATE")
         initialize(connection)
         connection.execute("COMMIT")

@@ -45,7 +45,7 @@ def run_program(program: str, source: str, target: str, *options: str, expected:
 def snapshot(source: str, target: str, is_urgent: bool = False) -> None:
     """Copies a consistent snapshot of a database, page by page, to an empty file. Blocks, and runs in a native thread.
 
-    Writers wait for the copy only if the file is small, or if Swift or an earlier release writes to it too.
+    Writers wait for the copy only if the file is small, or if another program has disturbed the copy.
     An urgent copy keeps the caller's priority, and does not pause.
     Raises apsw.Error, Busy or OSError.
     """

@@ -3,7 +3,7 @@
 A rollback journal has the former content of every page that its transaction changes. While a copy is being made, each
 writer keeps its journal under a second name. The copier reads the file without a lock, and then applies the journals to
 the copy, which returns it to the state at which the copying began. SQLite's change counter reveals a writer that has
-kept no journal, such as a server of Swift.
+kept no journal, such as an operator's sqlite3.
 
 The copier is a child process, because closing a descriptor of a database releases all of a process's locks on it. This
 module is that program, and therefore imports little else.

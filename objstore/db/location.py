@@ -2,8 +2,7 @@
 
     <device>/containers/<partition>/<suffix>/<hash>/<hash>.db            the database
                                                     <hash>_<epoch>.db    its successor during and after sharding
-                                                    <hash>.db.pending    rows not yet merged, for any epoch
-                                                    .lock                locked with flock around every change
+                                                    .lock                locked with flock to name or remove a file
 
 See doc/formats/names.md and doc/formats/databases.md.
 """
@@ -41,14 +40,12 @@ class Location:
     hash: str
     device: str = field(init=False, repr=False, compare=False)
     directory: str = field(init=False, repr=False, compare=False)
-    pending_path: str = field(init=False, repr=False, compare=False)
     lock_path: str = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         directory = f"{self.device_path}/{self.datadir}/{self.partition}/{suffix_of(self.hash)}/{self.hash}"
         object.__setattr__(self, "device", os.path.basename(self.device_path))
         object.__setattr__(self, "directory", directory)
-        object.__setattr__(self, "pending_path", f"{directory}/{self.hash}.db.pending")
         object.__setattr__(self, "lock_path", f"{directory}/.lock")
 
     def note_change(self) -> None:

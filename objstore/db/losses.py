@@ -116,8 +116,7 @@ def look(database: Database) -> FirstLook:
     """Performs the first step of inspect(). Unlike the other functions, it runs in a native thread."""
     shared, location, verified = database.shared, database.location, database.verified
     signature = None
-    is_verified = verified is not None and _signature(verified[0]) == verified
-    if not is_verified and (shared.creates_copies or second_copy.exists(location)):
+    if verified is None or _signature(verified[0]) != verified:
         if (path := location.current()) is not None:
             signature = _signature(path)
         elif second_copy.has_vanished(location) or shared.unbuilt.is_older_than_copy(location):

@@ -16,6 +16,11 @@ def mark_lost_rows(fs: Fs, location: Location, evidence: bytes, suffix: str) -> 
     suffix: The end of the name of the quarantined file.
     """
     damage.mark(fs, location, damage.Loss.ROWS)
+    return keep_in_quarantine(fs, location, evidence, suffix)
+
+
+def keep_in_quarantine(fs: Fs, location: Location, evidence: bytes, suffix: str) -> str:
+    """Works like mark_lost_rows(), but creates no marker."""
     digest = hashlib.md5(evidence, usedforsecurity=False).hexdigest()
     directory = f"{location.device_path}/quarantined/{location.datadir}/{location.hash}-{digest}"
     fs.make_directories(directory)

@@ -97,10 +97,6 @@ def file_signature(location: Location) -> FileSignature | None:
         status = [os.stat(path) for path in paths]
         if not (status or exists(location)):
             return None
-        try:
-            status.append(os.stat(location.pending_path))
-        except FileNotFoundError:
-            pass
         rows = journal.journal_of(location).peek(location)
     except OSError:
         return None

@@ -5,14 +5,12 @@ import math
 from collections import deque
 from collections.abc import Sequence
 
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db.connection import Handle, Handles, leaves_directory_unsynced
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import device_path_of
 from objstore.db.pending import journal
 from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.journal import JournalAppend
-from objstore.db.pending.tail import Tails
 from objstore.db.unbuilt import UnbuiltDatabases
 from objstore.runtime.concurrency.background_steps import REPAIR_FLOOR, BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
@@ -34,17 +32,14 @@ class SharedResources:
         fs: Fs | None,
         idle_connections: int,
         prefers_repair: bool,
-        stored_format: int,
     ) -> None:
         self.kind = kind
-        self.stored_format = stored_format
         self.logger = logger
         self.fs = fs or GreenFs()
         self.unbuilt = UnbuiltDatabases(kind, self.fs)
         self._evicted: deque[Handle] = deque()
         self.handles = Handles(idle_connections, self._evicted.append)
-        self.tails = Tails(evict=lambda tail: self.threads.release_later(tail.device_path, tail.close))
-        self.journal_appends: AppendGroups[str] = AppendGroups(self._append_to_journal)
+        self.appends: AppendGroups[str] = AppendGroups(self._append_to_journal)
         self.threads = DeviceThreads(THREADS_PER_DEVICE)
         self.writers = KeyedLock()
         self.gates = KeyedLock()
@@ -53,16 +48,6 @@ class SharedResources:
         self.merging: set[str] = set()
         self.syncs_directory = leaves_directory_unsynced()
         IDLE_RESOURCES.add(self)
-
-    @property
-    def creates_copies(self) -> bool:
-        """Whether databases gain a second copy of their settings. Every process updates those that exist."""
-        return self.stored_format >= CHECKSUMS_FORMAT
-
-    @property
-    def uses_journal(self) -> bool:
-        """Whether new records go to the row journal. Every process reads one that exists."""
-        return self.stored_format >= CHECKSUMS_FORMAT
 
     def release_idle(self) -> None:
         self.handles.evict_unused()
@@ -78,7 +63,6 @@ class SharedResources:
         """Closes the idle files and ends the threads."""
         self.handles.close()
         self.close_evicted()
-        self.tails.close()
         self.threads.close()
 
     def _append_to_journal(self, device_path: str, appends: Sequence[JournalAppend]) -> None:

@@ -1,8 +1,8 @@
 """Databases that consist only of their records in the row journal, and the building of their files.
 
-With stored_format = 6, a client's creation of a container is one record. The container is then read by merging its
-records into a blank (db/blanks.py), and changed by appending more. Its file is built when anything else needs it, or
-with many others in the background. See doc/decisions/0087-row-journal.md.
+A client's creation of a container is one record. The container is then read by merging its records into a blank
+(db/blanks.py), and changed by appending more. Its file is built when anything else needs it, or with many others in the
+background. See doc/decisions/0087-row-journal.md.
 
 - The journal's lock orders a creation, a logged change and the arrival of a file.
 - A file takes precedence. It is durable before the creation's record is removed, so a reader that checks the journal
@@ -25,8 +25,7 @@ from objstore.db.connection import Handle
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
 from objstore.db.page_checksums import stamped
-from objstore.db.pending import codec
-from objstore.db.pending.contents import read_contents
+from objstore.db.pending import records as pending
 from objstore.db.pending.journal import journal_of
 from objstore.db.second_copy import SavedSettings
 from objstore.db.stat_times import NEVER
@@ -151,10 +150,10 @@ class UnbuiltDatabases:
     @contextmanager
     def _merged(self, location: Location, data: bytes, replica_id: str = "") -> Iterator[Handle]:
         """Yields a blank that has these records. Raises NeedsFile if one is damaged, so that a merge notes the loss."""
-        found = read_contents(b"", self._kind.parse_row, data)
+        found = pending.parse(data, self._kind.parse_row)
         if found.damaged_count:
             raise NeedsFile
-        with self.blanks.transaction(has_checksums=True) as handle:
+        with self.blanks.transaction() as handle:
             handle.files = [location.new_path]
             self._kind.insert_creation(handle.connection, found.rows[0], replica_id)
             self._kind.merge_rows(handle.connection, found.rows[1:])
@@ -167,8 +166,8 @@ class UnbuiltDatabases:
         fs, data = self._fs, journal_of(location).read_unbuilt(self._fs, location)
         if data is None or location.files():
             return None
-        if read_contents(b"", self._kind.parse_row, data).damaged_count:
-            data = codec.first_record(data)  # The others stay pending.
+        if pending.parse(data, self._kind.parse_row).damaged_count:
+            data = pending.first_record(data)  # The others stay pending.
         with self._merged(location, data, location.new_replica_id()) as handle:
             image, settings = handle.connection.serialize("main"), self._kind.read_settings(handle.connection, None)
             annotate = describe and describe(handle.connection)

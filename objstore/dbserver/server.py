@@ -75,7 +75,6 @@ class DatabaseServer:
     leases: Leases
     votes: SyncStateStore
     ring: ReloadingRing
-    stored_format: int
 
     @classmethod
     def of(
@@ -94,14 +93,11 @@ class DatabaseServer:
             policies=cluster.policies,
             limits=cluster.limits,
             devices=GuardedDevices(settings.devices, settings.mount_check),
-            databases=Databases(
-                kind, logger, prefers_repair=cluster.prefers_repair, stored_format=cluster.stored_format
-            ),
+            databases=Databases(kind, logger, prefers_repair=cluster.prefers_repair),
             clock=clock,
             leases=leases.create(),
             votes=SyncStateStore(settings.devices, settings.recon_cache_path, kind.datadir, clock),
             ring=ring,
-            stored_format=cluster.stored_format,
         )
 
     def database(self, path: BackendPath, *names: str) -> Database:

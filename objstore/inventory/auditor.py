@@ -5,7 +5,7 @@ from functools import partial
 
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.database_auditor import AccountAuditorSettings, ContainerAuditorSettings, DatabaseAuditor
-from objstore.daemon.database_formats import FormatUpkeep
+from objstore.daemon.database_formats import ChecksumUpkeep
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.database import Databases
 from objstore.db.kind import DatabaseKind
@@ -22,11 +22,11 @@ def auditor_of(
     confirmation = PeerConfirmation.of(cluster, kind.server, current_identity())
     return DatabaseAuditor(
         context.name,
-        Databases(kind, logger, idle_connections=IDLE_CONNECTIONS_PER_PASS, stored_format=cluster.stored_format),
+        Databases(kind, logger, idle_connections=IDLE_CONNECTIONS_PER_PASS),
         context.devices,
         logger,
         verify_s=context.settings.verify_s,
         clock=context.clock,
-        formats=FormatUpkeep(confirmation),
+        checksums=ChecksumUpkeep(confirmation),
         has_peers=partial(has_peers, confirmation.ring),
     )

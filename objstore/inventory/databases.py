@@ -26,12 +26,12 @@ from objstore.db.errors import ReadFailed
 from objstore.db.location import ACCOUNTS, Location
 from objstore.dbserver.server import DatabaseServer
 from objstore.inventory.audits import AuditOperations, require_valid_settings
-from objstore.inventory.formats import format_operations
+from objstore.inventory.formats import compare
 from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
 from objstore.inventory.markers import MarkerOperations
 from objstore.inventory.restoration import DatabaseRestoration
 from objstore.runtime.disk.sql import Connection
-from objstore.wire.check import AUDITS, CheckOperation, DatabaseDescription, ListedRow, RowContents
+from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow, RowContents
 
 _OBJECTS = """SELECT name, CAST(created_at AS BLOB), deleted, CAST(storage_policy_index AS INTEGER),
     CAST(size AS INTEGER), CAST(etag AS BLOB), CAST(content_type AS BLOB) FROM object"""
@@ -49,9 +49,8 @@ def database_check_handler(server: DatabaseServer) -> CheckHandler:
     operations: dict[CheckOperation, Any] = {
         CheckOperation.DATABASES: reader.databases,
         CheckOperation.SUMMARIES: reader.summaries,
-        CheckOperation.ROWS: reader.rows,
         CheckOperation.CONTENTS: reader.contents,
-        **format_operations(server),
+        CheckOperation.COMPARE: partial(compare, server),
         **AuditOperations(server, reader.database).by_operation(),
     }
 
@@ -63,9 +62,7 @@ def database_check_handler(server: DatabaseServer) -> CheckHandler:
 
     operations |= MarkerOperations(server.devices, run, {server.databases.kind.datadir: server.votes}).by_operation()
     operations |= DatabaseRestoration(server).by_operation()
-    return CheckHandler(
-        server.devices, server.clock, read, operations, {"stored_format": server.stored_format, AUDITS: True}
-    )
+    return CheckHandler(server.devices, server.clock, read, operations)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,11 +85,6 @@ class _DatabaseReader:
 
     def summaries(self, device: str, paths: Sequence[str]) -> list[DatabaseDescription | None]:
         return [self._described(self.database(device, path)) for path in paths]
-
-    def rows(self, device: str, queries: Sequence[Sequence[Any]]) -> object:
-        """Works like contents(), with rows in the form that release 0.5 expects."""
-        pages = self.contents(device, queries)
-        return [None if page is None else ([row[:4] for row in page[0]], page[1]) for page in pages]
 
     def contents(self, device: str, queries: Sequence[Sequence[Any]]) -> list[RowPage | None]:
         """Returns a page for each query of a path, a first name, an end and a limit, or None without the database."""

@@ -1,4 +1,4 @@
-"""The CHECK operations with which databases change their format, and the auditor's side of the comparison.
+"""The CHECK operation that precedes the adding of checksums to a database, and the auditor's side of it.
 
 A checksum would certify a damaged size, ETag or setting for good, and only another replica can reveal such damage. A
 replica therefore gets checksums only if a majority confirms its settings and each of its rows. A later write of the
@@ -18,7 +18,6 @@ from objstore.config.cluster import Cluster
 from objstore.consistency.quorum import majority
 from objstore.core.errors import BadRequest, Corrupt, NotFound
 from objstore.core.part_power import partition_at
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db import metadata as meta
 from objstore.db.account import broker as accounts
 from objstore.db.connection import read_transaction
@@ -27,7 +26,6 @@ from objstore.db.container import shards
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.audit import READING_SHARE
-from objstore.db.maintenance.lowering import lower_drive
 from objstore.db.stat_times import valid_time
 from objstore.db.sync_points import max_row
 from objstore.dbserver.server import DatabaseServer
@@ -35,7 +33,6 @@ from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.client.refusals import PeerRefusals
 from objstore.http.status import HTTPStatus
-from objstore.inventory.handler import BUDGET_S
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.model import ReplicaLocation
@@ -56,10 +53,6 @@ _PAGE = f"SELECT ROWID, {_COLUMNS} FROM object WHERE ROWID > ? AND ROWID <= ? OR
 _SAME_NAME = f"SELECT {_COLUMNS} FROM object WHERE deleted IN (0, 1) AND name = ? AND storage_policy_index IS ?"
 
 Row = Sequence[Any]
-
-
-def format_operations(server: DatabaseServer) -> dict[CheckOperation, Callable[..., object]]:
-    return {CheckOperation.COMPARE: partial(_compare, server), CheckOperation.LOWER: partial(_lower, server)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +133,7 @@ def _ask(client: NodeClient, refusals: PeerRefusals, hash_hex: str, node: Replic
     return json.loads(reply.body) if reply.status == HTTPStatus.OK else None
 
 
-def _compare(server: DatabaseServer, device: str, hash_hex: str, rows: Sequence[Row]) -> object:
+def compare(server: DatabaseServer, device: str, hash_hex: str, rows: Sequence[Row]) -> object:
     """Returns the replica's ID, its settings and whether it confirms each row, or None if there is no replica."""
     if not (isinstance(hash_hex, str) and len(hash_hex) == 32 and set(hash_hex) <= set("0123456789abcdef")):
         raise BadRequest(f"{CHECK} {CheckOperation.COMPARE} needs the hash of a database.")
@@ -177,12 +170,3 @@ def _confirms(connection: Connection, row: Row) -> bool:
         return list(own) == list(row)
     own_time, time = (_POSTED.sub("", each) for each in (own[3], times))
     return own_time > time or (own_time == time and (own[2], own[4], own[6]) == (is_deleted, size, etag))
-
-
-def _lower(server: DatabaseServer, device: str, after: Sequence[Any]) -> object:
-    """Returns the result of lower_drive() for the work of one request."""
-    if server.stored_format >= CHECKSUMS_FORMAT:
-        raise BadRequest(f"This server still has stored_format = {server.stored_format}.")
-    until_s = server.clock.monotonic() + BUDGET_S
-    drive, power = server.devices.path(device), server.ring.current.part_power
-    return lower_drive(server.databases, drive, power, after, lambda: server.clock.monotonic() > until_s)

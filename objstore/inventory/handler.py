@@ -14,7 +14,6 @@ from objstore.runtime.disk.devices import Devices
 from objstore.storage.drive_space import space_page
 from objstore.wire.check import (
     CHECK,
-    KNOWS_MARKERS,
     PAGE_ITEMS_MAX,
     REQUEST_BYTES_MAX,
     CheckOperation,
@@ -39,7 +38,7 @@ class CheckHandler:
     clock: Clock
     read: Callable[[str, Callable[[], Any]], Any]
     operations: Mapping[CheckOperation, Callable[..., object]]
-    about: Mapping[str, object]
+    about: Mapping[str, object] = frozendict()
 
     def __call__(self, request: Request) -> Response:
         """Raises BadRequest, DeviceUnavailable or the errors of the operation."""
@@ -60,7 +59,7 @@ class CheckHandler:
         return Response(HTTPStatus.OK, {"content-type": JSON}, encode_result(function(device, **arguments)))
 
     def _ping(self, device: str) -> object:
-        return {"path": self.devices.path(device), "now_s": self.clock.now().seconds, KNOWS_MARKERS: True, **self.about}
+        return {"path": self.devices.path(device), "now_s": self.clock.now().seconds, **self.about}
 
     def _space(self, device: str, policies: Sequence[int], first: Sequence[str], limit: int, grace_s: float) -> object:
         path = self.devices.path(device)

@@ -9,14 +9,13 @@
 
 A container server sends the row while it handles a PUT or DELETE of the container, to the servers named in that request
 (update_targets.py). It sends it again later when the counts have changed, and the updater repeats unacknowledged
-updates. If all replicas of the account return 404, Swift's updater quarantines the container as an
-orphan, so an account server must never return 404 in error. Our updater keeps the container.
+updates.
 
-As an extension, one request stores the rows of many containers, even if the account is deleted:
+One request can also store the rows of many containers, even if the account is deleted:
 
     ROWS /device/partition/account
         {container: {header: value, …}, …}     JSON, with the first five headers above in lower case
-    202; 404 if the account does not exist; 405 from other servers
+    202; 404 if the account does not exist
 """
 
 import json

@@ -62,7 +62,7 @@ _CONFIRMED_SUFFIX = f"_{_CONFIRMED_OFFSET:016x}"
 def confirmed(deleted_at: Timestamp) -> Timestamp:
     """Returns the timestamp of the DELETE that confirms a deletion. No row revives the container afterwards.
 
-    The mark is part of the timestamp, so that servers of all releases store and replicate it.
+    The mark is part of the timestamp, so that it is stored and replicated with the deletion.
     """
     return Timestamp(deleted_at.ticks, _CONFIRMED_OFFSET)
 

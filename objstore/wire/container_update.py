@@ -39,7 +39,7 @@ EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
 """The ETag of a row without an object: the MD5 of the empty string."""
 
 UNSHARDED = frozenset({"", "unsharded"})
-"""The sharding states of a container that holds all its rows. Servers without sharding support report ""."""
+"""The sharding states of a container that holds all its rows. "" stands for a state that is not stated."""
 
 
 class OriginatingRequest(NamedTuple):
@@ -209,39 +209,25 @@ class Redirect(NamedTuple):
     timestamp: Timestamp
 
 
-ACCEPTS_REDIRECT = {"x-backend-accept-redirect": "true", "x-backend-accept-quoted-location": "true"}
+ACCEPTS_REDIRECT = {"x-backend-accept-redirect": "true"}
 
 
 def accepts_redirect(header: Header) -> bool:
     return is_true(header("x-backend-accept-redirect"))
 
 
-def redirect_headers(redirect: Redirect, obj: str, header: Header) -> dict[str, str] | None:
-    """Returns the headers of the response, given those of the request.
-
-    Returns None if the location needs percent-encoding and the sender does not support that.
-    """
-    plain = f"/{redirect.container_path}/{obj}"
-    location = quoted(plain)
-    if location != plain and not is_true(header("x-backend-accept-quoted-location")):
-        return None
-    return {
-        "location": location,
-        "x-backend-location-is-quoted": "true",
-        "x-backend-redirect-timestamp": redirect.timestamp.internal,
-    }
+def redirect_headers(redirect: Redirect, obj: str) -> dict[str, str]:
+    """Returns the headers of the response."""
+    location = quoted(f"/{redirect.container_path}/{obj}")
+    return {"location": location, "x-backend-redirect-timestamp": redirect.timestamp.internal}
 
 
 def redirect_of(headers: Mapping[str, str]) -> Redirect | None:
     """Parses a redirect. Returns None if it is invalid, in which case the row stays where it is."""
-    location = headers.get("location", "")
     try:
-        if is_true(headers.get("x-backend-location-is-quoted")):
-            path = unquote(location, errors="strict")
-        else:
-            path = text_of(location)
+        path = unquote(headers.get("location", ""), errors="strict")
         timestamp = Timestamp.parse(headers.get("x-backend-redirect-timestamp", ""))
-    except UnicodeError, InvalidName, InvalidTimestamp:
+    except UnicodeError, InvalidTimestamp:
         return None
     parts = path.split("/", 3)
     if len(parts) != 4 or parts[0] or not all(parts[1:]):

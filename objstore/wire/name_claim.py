@@ -5,7 +5,6 @@
     201    the row is durable, and was the only live row that begins with <name>/
     409    nothing has changed; the body is the JSON listing of the rows that begin with <name>/
     404    the database has shard ranges, or is missing and cannot be created as a record in the row journal
-    405    from other servers
 
 The check and the write are one transaction. See doc/decisions/0020-bucket-names.md.
 """

@@ -22,7 +22,7 @@
     > GET /device/partition/account/container?marker=…   the rows that are still in a sharded container, in both files
     > X-Backend-Record-Type: objstore-row                limit, marker, end_marker, prefix and reverse apply
 
-    < 200, X-Backend-Record-Type: objstore-row           any other server responds with an ordinary listing
+    < 200, X-Backend-Record-Type: objstore-row
     < a JSON list of rows as in an UPDATE (container_update.py), tombstones included
 
 `states` is a comma-separated list of state names. The aliases `listing`, `updating` and `auditing` select the ranges
@@ -33,7 +33,7 @@ A range covers lower < name <= upper, where '' is unbounded. `timestamp` version
 `meta_timestamp` versions the counts; and `state_timestamp` versions state and epoch. A container's own range is the one
 with the container's name. In a bucket, the bounds apply to the key of an entry (core/entry_bounds.py).
 
-`object_count` counts all live rows. Swift takes any negative `tombstones` for unknown, so a value below -1 states how
+`object_count` counts all live rows. A negative `tombstones` means unknown, and a value below -1 states how
 many of these rows are not listed.
 """
 
@@ -154,7 +154,7 @@ def decode(body: bytes) -> list[ShardRange]:
 
 
 def removed_in(body: bytes) -> list[str]:
-    """Parses the response to a report of counts. The body of any other server names no shard."""
+    """Parses the response to a report of counts. Only a managed root names shards in it."""
     try:
         found = json.loads(body)
     except ValueError, RecursionError:

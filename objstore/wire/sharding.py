@@ -2,7 +2,6 @@
 
     SHARD /device/partition/account/container     a JSON list of an operation and its arguments
 
-    ping                                204; a server without automatic sharding responds with 405
     publish  generation, ranges         204; 409 if the ranges contradict those of Swift's sharder
     create   range, policy index, root  204
     survey   step                       200 with a NameSurvey
@@ -10,7 +9,7 @@
              [, seal]                   with a seal, the copy is one of its own, even if another has ended
     confirm                             200 with a CopyReceipt
 
-All but the first and the third get 404 if there is no database. A generation is a timestamp in normal form.
+All but create get 404 if there is no database. A generation is a timestamp in normal form.
 seals.py has further operations.
 """
 

@@ -140,16 +140,18 @@ def _put(
     timestamp: Timestamp,
     policy_index: int | None,
     default_index: int | None,
-    may_log: bool,
+    may_stay_unbuilt: bool,
 ) -> PutResult:
     service.check_metadata(items)
     fallback = LEGACY_INDEX if default_index is None else default_index
     if not broker.exists:
         index = fallback if policy_index is None else policy_index
         assert path.account is not None and path.container is not None
-        info = service.template.create(broker, path.account, path.container, timestamp, index, items, may_log=may_log)
+        info = service.template.create(
+            broker, path.account, path.container, timestamp, index, items, may_stay_unbuilt=may_stay_unbuilt
+        )
         if info is not None:
-            if may_log and broker.database.shared.uses_journal:
+            if may_stay_unbuilt:
                 service.note_change(path, broker)  # The reporter builds the file.
             return PutResult(info, is_created=True)
     return broker.put(timestamp, items, service.check_metadata, policy_index, fallback)

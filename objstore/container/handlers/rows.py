@@ -52,10 +52,10 @@ def claim(service: ContainerService, request: Request) -> Response:
         try:
             found = broker.add_if_first(row, rivals)
         except NotFound:
-            if not (broker.database.shared.uses_journal and service.may_create(request, path.account)):
+            if not service.may_create(request, path.account):
                 raise
             names, index = (path.account, path.container), row.storage_policy_index
-            service.template.create(broker, *names, request.timestamp(), index, {}, may_log=True)
+            service.template.create(broker, *names, request.timestamp(), index, {}, may_stay_unbuilt=True)
             service.note_change(path, broker)
             found = broker.add_if_first(row, rivals)
     except NotFound:
@@ -87,7 +87,7 @@ def commit_records(service: ContainerService, lane: str, records: list[ReceivedR
     node, rows, needs_space = service.node, {}, False
     for record in records:
         try:
-            row = object_row(tuple(record.fields))
+            row = object_row((*record.fields, None, None))
         except TypeError, ValueError:
             continue
         if row.name and row.size >= 0 and node.policies.by_index(row.storage_policy_index) is not None:
@@ -190,10 +190,7 @@ def _redirect(request: Request, name: str, broker: ContainerBroker) -> Response 
         return None
     if shard is None:
         return None
-    redirect = Redirect(shard.name, Timestamp.parse(shard.timestamp))
-    headers = container_update.redirect_headers(redirect, name, request.header)
-    if headers is None:
-        return None
+    headers = container_update.redirect_headers(Redirect(shard.name, Timestamp.parse(shard.timestamp)), name)
     return plain(HTTPStatus.MOVED_PERMANENTLY, "This container is sharded", headers)
 
 

@@ -34,8 +34,6 @@ class ShardingHandler:
         path = request.backend_path(4, 4)
         broker = self.service.broker(path)
         match json_list(request):
-            case ["ping"]:
-                return plain(HTTPStatus.NO_CONTENT)
             case ["publish", str(generation), list(items)]:
                 return self._publish(path, broker, Timestamp.parse(generation), [shard_range_of(i) for i in items])
             case ["create", item, int(policy_index), str(root)]:

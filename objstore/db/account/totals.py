@@ -24,7 +24,7 @@ class StoredTotals(NamedTuple):
 
 
 def account_totals(path: str) -> StoredTotals:
-    """Returns the totals, without the rows that are still in the pending file. System accounts count as empty.
+    """Returns the totals, without the rows that are still in the row journal. System accounts count as empty.
 
     Raises apsw.Error, Busy or MissingStat.
     """

@@ -1,6 +1,6 @@
 """The last report that all replicas of a container's account have acknowledged, stored without a commit.
 
-Swift's format has the reported_* columns for it. A commit to them costs as much as the merge that made the report
+The stat row has the reported_* columns for it. A commit to them costs as much as the merge that made the report
 necessary, and makes every daemon read the database again. While the columns have their initial values, an attribute of
 the file (db/attributes.py) therefore takes their place. A program that ignores the attribute sees a container that was
 never reported, and reports it once more.

@@ -255,16 +255,12 @@ class RowsRetired(Exception):
 
 
 class ContainerBroker:
-    """The operations on one container's database.
+    """The operations on one container's database."""
 
-    may_log: Claims and the steps of a deletion may be stored as pending records. This needs stored_format = 5.
-    """
+    __slots__ = ("database",)
 
-    __slots__ = ("database", "_may_log")
-
-    def __init__(self, database: Database, *, may_log: bool = False) -> None:
+    def __init__(self, database: Database) -> None:
         self.database = database
-        self._may_log = may_log
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, ContainerBroker) and self.database == other.database
@@ -505,7 +501,7 @@ class ContainerBroker:
             _merge_pending(connection, [step])
             return read_totals(connection), _records_of(connection, before, step)
 
-        return self._change(change)
+        return self.database.log(change)
 
     def delete(
         self, timestamp: Timestamp, *, is_final: bool = False, is_checked: bool = False, closed_since: str = ""
@@ -535,17 +531,8 @@ class ContainerBroker:
             result = DeleteResult(after.with_counts(0, 0, 0) if is_checked else after, existed, True, closed_at(before))
             return result, _records_of(connection, before, DeletionStep(DELETED, timestamp))
 
-        return self._change(change, may_log=is_final, changes_settings=True)
-
-    def _change[T](
-        self,
-        change: Callable[[Connection], tuple[T, list[bytes] | None]],
-        *,
-        may_log: bool = True,
-        changes_settings: bool = False,
-    ) -> T:
-        if self._may_log and may_log:
-            return self.database.log(change, changes_settings=changes_settings)
+        if is_final:
+            return self.database.log(change, changes_settings=True)
         return self.database.write(lambda connection: change(connection)[0])
 
     def add(self, row: ObjectRow, content_type_time: str | None = None, meta_time: str | None = None) -> None:
@@ -574,7 +561,7 @@ class ContainerBroker:
                     return None, [records.object_record(row)]
             return read_listing(connection, rivals, None), []
 
-        return self._change(change)
+        return self.database.log(change)
 
     def update_sync_link(self) -> None:
         """Updates the drive's links to synced and to moving containers from the current metadata (sync_links.py)."""
@@ -590,7 +577,7 @@ class ContainerBroker:
         """Records that all replicas of the account have these values, which info() has returned.
 
         The updater skips the container until they change. A report clears the columns if they are in use, so that the
-        next one needs no commit. Release 0.4 removes a deleted database only if its columns have the report.
+        next one needs no commit.
         """
         database = self.database
         report = info.put_timestamp, info.delete_timestamp, info.count_to_report, info.bytes_used
@@ -608,8 +595,6 @@ class ContainerBroker:
             else:
                 self._commit_report(report, connection)
 
-        if info.delete_timestamp > info.put_timestamp and not self._may_log:
-            return self.reported(*report)
         with disk_errors(database.location.device):
             is_stored = database.shared.threads.run_short(database.location.device_path, store)
         if not is_stored:

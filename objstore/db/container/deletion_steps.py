@@ -4,7 +4,7 @@
     ("deleted", timestamp, "")          deletes the container, or confirms its deletion
 
 A server appends a record after it has checked the step's conditions, so a merge applies it unconditionally. The records
-commute with the rows of objects, and merging them again changes nothing. Earlier releases would skip them.
+commute with the rows of objects, and merging them again changes nothing.
 """
 
 from typing import Any, NamedTuple

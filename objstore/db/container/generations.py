@@ -54,7 +54,7 @@ class MapState(NamedTuple):
 
 
 def note(name: str, timestamp: str, number: int) -> ShardRange:
-    """Returns a row that holds a number. It is deleted, so that Swift and earlier releases only pass it on."""
+    """Returns a row that holds a number. It is deleted, so that it never counts as a shard."""
     return ShardRange(name, timestamp, "", "", number, 0, timestamp, 1, int(ShardState.SHRUNK), timestamp, None, 0, -1)
 
 

@@ -1,7 +1,7 @@
 """Reads a database file without modifying it, for objstore-container-info and objstore-account-info.
 
 Nothing is merged, migrated or quarantined, and columns that an older release lacked are absent from the result. Rows in
-the pending file are counted but not applied, so the figures are those of the database file. See
+the row journal are counted but not applied, so the figures are those of the database file. See
 doc/formats/databases.md.
 """
 
@@ -22,7 +22,6 @@ READ_TIMEOUT_S = 25.0
 Row = Mapping[str, object]
 _STAT = {"container": "container_stat", "account": "account_stat"}
 _REPORTED = ("reported_put_timestamp", "reported_delete_timestamp", "reported_object_count", "reported_bytes_used")
-_PARSED = {"container": records.object_row, "account": records.container_row}
 
 
 class NotADatabase(Exception):
@@ -93,7 +92,7 @@ def _read(connection: Connection, path: Path) -> Snapshot:
         rows("shard_range"),
         rows("incoming_sync"),
         rows("outgoing_sync"),
-        _pending_count(path, kind),
+        _pending_count(path),
         next((int(str(row["shown_count"])) for row in rows("objstore_entries")), None),
     )
 
@@ -120,12 +119,9 @@ def _with_last_report(stat: Row, path: Path) -> Row:
     return {**stat, **dict(zip(_REPORTED, report or acknowledged.NEVER, strict=True))}
 
 
-def _pending_count(path: Path, kind: str) -> int:
+def _pending_count(path: Path) -> int:
     """Counts the pending records, for a database of any epoch. Does not take a lock or wait for writers."""
-    hash_hex = path.stem.partition("_")[0]
-    data = records.read(str(path.with_name(f"{hash_hex}.db.pending")))
-    if len(parents := path.resolve().parents) > 4:
-        location = Location(str(parents[4]), parents[3].name, parents[2].name, hash_hex)
-        data += journal.journal_of(location).read_unrepaired(location)
-    found, skipped = records.parse(data, _PARSED[kind])
-    return len(found) + skipped
+    if len(parents := path.resolve().parents) <= 4:
+        return 0
+    location = Location(str(parents[4]), parents[3].name, parents[2].name, path.stem.partition("_")[0])
+    return journal.journal_of(location).read_unrepaired(location).count(records.SEPARATOR)

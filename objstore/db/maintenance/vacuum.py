@@ -4,7 +4,7 @@ SQLite reuses free pages, but never shrinks a file. A snapshot is therefore rewr
 database if that has not changed meanwhile. The ROWIDs and the replica's id stay, and with them all sync points.
 
 A busy database would never get its checksums in that way. Unless it is very large, it is rewritten under SQLite's write
-lock, during which rows are still appended to the pending file.
+lock, during which rows are still appended to the row journal.
 """
 
 import os
@@ -14,7 +14,7 @@ from contextlib import ExitStack, closing
 from objstore.db import page_checksums
 from objstore.db.connection import connect, identity_of, retry_while_busy
 from objstore.db.database import Database
-from objstore.db.database_writer import GIVE_WAY_S
+from objstore.db.database_writer import LOCK_TIMEOUT_S
 from objstore.db.file_copy import has_room_for_copy, snapshot
 from objstore.db.live_copy import is_large
 from objstore.runtime.disk.fs import Fs
@@ -60,7 +60,7 @@ def _rewrite_locked(database: Database, path: str, identity: tuple[int, int]) ->
         holder = held.enter_context(closing(retry_while_busy(lambda: connect(path), time.sleep)))
         retry_while_busy(lambda: holder.execute("BEGIN IMMEDIATE"), time.sleep)
         rewritten = _rewritten(fs, path, held, adds_checksums=True)
-        with fs.lock(location.lock_path, GIVE_WAY_S):
+        with fs.lock(location.lock_path, LOCK_TIMEOUT_S):
             if location.files() != [path] or identity_of(path) != identity:
                 return False
             fs.rename_durable(rewritten, path)

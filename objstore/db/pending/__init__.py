@@ -1,1 +1,1 @@
-"""The row journal and the pending file, which make rows durable before they are merged into their database."""
+"""The row journal, which makes rows durable before they are merged into their database."""

@@ -1,7 +1,7 @@
 """A drive's row journal, which has the pending records of all its containers, or of all its accounts.
 
-With stored_format = 6 it takes the place of their pending files. An append overwrites prepared space, and the rows of
-many databases share its sync. See doc/decisions/0087-row-journal.md.
+An append overwrites prepared space, and the rows of many databases share its sync. See
+doc/decisions/0087-row-journal.md.
 
 Each process keeps the unmerged records in memory, and reads the frames that others have appended before it uses them.
 Writers take the journal's lock, and sync after they have released it. A journal that is full, torn or damaged is never
@@ -133,8 +133,7 @@ class RowJournal:
         self._device_path, self._datadir = device_path, datadir
         self.directory = f"{device_path}/{DIRECTORY}"
         self.path = f"{self.directory}/{datadir}.v1"
-        # The second witness survives the loss of the folder. It is among the second copies (db/second_copy.py), because
-        # every release that removes a journal also empties their directory.
+        # The second witness is among the second copies (db/second_copy.py), so it survives the loss of the folder.
         self._witnesses = f"{self.directory}/{datadir}.used", f"{device_path}/{SETTINGS}/{datadir}/{WITNESS}"
         self._lock_path = f"{self.directory}/.lock-{datadir}"
         self._mutex = threading.Lock()
@@ -446,6 +445,11 @@ def journal_at(device_path: str, datadir: str) -> RowJournal:
 
 def journal_of(location: Location) -> RowJournal:
     return journal_at(location.device_path, location.datadir)
+
+
+def pending_bytes(location: Location) -> int:
+    """Returns the size of a database's records. It is only a hint, except that 0 means that none is acknowledged."""
+    return journal_of(location).peek(location).size
 
 
 def _key(location: Location) -> str:

@@ -1,58 +1,51 @@
-"""The format of the pending file, which holds rows that are durable but not yet in their database.
+"""The pending records of the row journal, which are durable but not yet in their database. Pure.
 
-`<hash>.db.pending` is in the database's directory. Each record (codec.py) holds one tuple:
+A record is ":" and the base64 text of a pickled tuple. That text never contains the separator. The tuple of a row is:
 
-    container  (name, created_at, size, content_type, etag, deleted, policy, content type time, meta time)   6 to 9
-    account    (name, put, delete, object_count, bytes_used, deleted, policy)                                 6 or 7
+    container  (name, created_at, size, content_type, etag, deleted, policy, content type time, meta time)
+    account    (name, put, delete, object_count, bytes_used, deleted, policy)
 
-With stored_format = 5, a container's file also has the steps of its deletion (container/deletion_steps.py).
+A container's records also include its creation (container/creation.py) and the steps of its deletion
+(container/deletion_steps.py). A merge has these steps:
 
-Writers append (tail.py) under flock on the directory's `.lock`. A merge has these steps:
+1. Begin a transaction, and read the database's records.
+2. Merge them into the database, and commit.
+3. Remove them from the journal, which keeps those that have been appended meanwhile.
 
-1. Begin a transaction, and read the file under that lock.
-2. Merge all records into the database, and commit.
-3. Remove the records from the file, again under the lock. If newer records follow, the merged ones are overwritten with
-   `:` characters, each of which is an empty record.
-
-After a crash between steps 2 and 3, the same records are merged twice, which is harmless. A record that a crash has
-truncated was never acknowledged, and is skipped. Before step 2, other unreadable records (contents.py) give the replica
-a damage marker (db/lost_rows.py).
+After a crash between steps 2 and 3, the same records are merged twice, which is harmless. Before step 2, an unreadable
+record gives the replica a damage marker (db/lost_rows.py). See doc/formats/databases.md.
 """
 
-import errno
-import os
+import base64
 import re
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
+from objstore.core import pickles
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import decode
 from objstore.db.merge import ContainerRow, encoded_times
-from objstore.db.pending import codec
-from objstore.db.pending.contents import read_contents
-from objstore.runtime.disk.fs import Fs
 
-PENDING_CAP_BYTES = 131072
-"""The size above which an append triggers a merge."""
+SEPARATOR = b":"
+UNREADABLE = (ValueError, TypeError, AttributeError, OverflowError)
+"""The errors of a malformed record, which can hold any values."""
 
-BLANKED_MAX_BYTES = 32768
-"""The largest run of committed records that is overwritten in place when newer records follow it.
-
-A longer run is cut off, which requires a new file. For a short run, the syncs of the new file and of the writers that
-have to reopen it would cost more than reading the padding again.
-"""
-
-_LATER_ITEMS = (0, None, None)
-"""The default values of the optional items at the end of a container's record."""
-_BLOCK_BYTES = 4096
-_BAD_BLOCK = frozenset({errno.EIO, errno.EBADMSG})
 _INTEGER_MAX = (1 << 63) - 1
 _PLAIN_TIME = re.compile(r"[0-9]{10}\.[0-9]{5}\Z")
 
 
+class ParsedRecords[Row](NamedTuple):
+    """rows: In order of arrival.
+    damaged_count: The number of places at which acknowledged rows may be lost.
+    """
+
+    rows: list[Row]
+    damaged_count: int
+
+
 def record_of(items: tuple[Any, ...]) -> bytes:
     """Encodes one tuple as a record."""
-    return codec.plain_record(items)
+    return SEPARATOR + base64.b64encode(pickles.dumps(items))
 
 
 def object_record(row: ObjectRow, content_type_time: str | None = None, meta_time: str | None = None) -> bytes:
@@ -68,12 +61,7 @@ def object_row(items: tuple[Any, ...]) -> ObjectRow:
 
     Raises ValueError (which includes InvalidTimestamp) or TypeError for a malformed tuple.
     """
-    count = len(items)
-    if not 6 <= count <= 9:
-        raise ValueError(f"{count} items")
-    name, created_at, size, content_type, etag, deleted, policy, content_type_time, meta_time = (
-        items + _LATER_ITEMS[count - 6 :]
-    )
+    name, created_at, size, content_type, etag, deleted, policy, content_type_time, meta_time = items
     times = encoded_times(checked_time(created_at), content_type_time, meta_time)
     return ObjectRow(
         checked_text(name),
@@ -88,10 +76,7 @@ def object_row(items: tuple[Any, ...]) -> ObjectRow:
 
 def container_row(items: tuple[Any, ...]) -> ContainerRow:
     """Converts a record's tuple to a container's row. Numbers may be header text. Raises ValueError or TypeError."""
-    if not 6 <= len(items) <= 7:
-        raise ValueError(f"{len(items)} items")
-    name, put, delete, object_count, bytes_used, deleted = items[:6]
-    policy = items[6] if len(items) == 7 else 0
+    name, put, delete, object_count, bytes_used, deleted, policy = items
     return ContainerRow(
         checked_text(name),
         None if put is None else checked_text(put),
@@ -103,91 +88,19 @@ def container_row(items: tuple[Any, ...]) -> ContainerRow:
     )
 
 
-def parse[Row](data: bytes, to_row: Callable[[tuple[Any, ...]], Row]) -> tuple[list[Row], int]:
-    """Returns the rows in order of arrival, and the number of unreadable records."""
-    found = read_contents(data, to_row)
-    return found.rows, found.torn_count + found.damaged_count
-
-
-def read(path: str) -> bytes:
-    """Returns the contents of the pending file. The caller holds the lock."""
-    try:
-        with open(path, "rb") as file:
-            return file.read()
-    except FileNotFoundError:
-        return b""
-    except OSError as error:
-        return _read_around(path, error)
-
-
-def _read_around(path: str, cause: OSError) -> bytes:
-    """Reads a file again after an error. A block that still fails is replaced by bytes that no record has."""
-    if cause.errno not in _BAD_BLOCK:
-        raise cause
-    fd, blocks = os.open(path, os.O_RDONLY), []
-    try:
-        size_bytes = os.fstat(fd).st_size
-        for offset in range(0, size_bytes, _BLOCK_BYTES):
-            try:
-                blocks.append(os.pread(fd, _BLOCK_BYTES, offset))
-            except OSError as error:
-                if error.errno not in _BAD_BLOCK:
-                    raise
-                blocks.append(b"\xff" * min(_BLOCK_BYTES, size_bytes - offset))
-    finally:
-        os.close(fd)
-    return b"".join(blocks)
-
-
-def read_durable(fs: Fs, path: str, synced_bytes: int) -> bytes:
-    """Works like read(), and syncs the file unless it has the size that the caller has synced.
-
-    A writer that was killed may have left records that a power failure would remove after a reader has seen them.
-    """
-    try:
-        fd = fs.open_read(path)
-    except FileNotFoundError:
-        return b""
-    try:
+def parse[Row](data: bytes, to_row: Callable[[tuple[Any, ...]], Row]) -> ParsedRecords[Row]:
+    """Reads records that a checksum has covered. `to_row` raises ValueError or TypeError for a malformed tuple."""
+    rows, damaged_count = [], 0
+    for piece in filter(None, data.split(SEPARATOR)):
         try:
-            data = fs.rest(fd)
-        except OSError as error:
-            data = _read_around(path, error)
-        if data and len(data) != synced_bytes:
-            fs.sync_data(fd)
-        return data
-    finally:
-        os.close(fd)
+            rows.append(to_row(pickles.loads(base64.b64decode(piece, validate=True), encoding="utf-8")))
+        except UNREADABLE:
+            damaged_count += 1
+    return ParsedRecords(rows, damaged_count)
 
 
-def remove_merged_records(fs: Fs, path: str, merged: bytes) -> None:
-    """Removes the committed records `merged` from the start of the file. The caller holds the lock.
-
-    Records that were appended meanwhile have been acknowledged, so they are never rewritten in place.
-    """
-    found = read(path)
-    if not merged or not found.startswith(merged):
-        return
-    if found != merged and len(merged) > BLANKED_MAX_BYTES:
-        # Writers notice the new file by its name (tail.py).
-        fs.replace_file(path, found[len(merged) :], mode=0o600, suffix=".tmp")
-        return
-    fd = os.open(path, os.O_WRONLY)
-    try:
-        if found == merged:
-            fs.truncate(fd, 0)
-        else:
-            fs.write_at(fd, b":" * len(merged), 0)
-    finally:
-        os.close(fd)
-
-
-def size(path: str) -> int:
-    """Returns the size of the pending file, or 0 if there is none. The lock is not taken, so this is only a hint."""
-    try:
-        return os.stat(path).st_size
-    except FileNotFoundError:
-        return 0
+def first_record(data: bytes) -> bytes:
+    return SEPARATOR + data.split(SEPARATOR, 2)[1]
 
 
 def checked_text(value: Any) -> str:
@@ -201,7 +114,7 @@ def checked_text(value: Any) -> str:
 def checked_number(value: Any) -> int:
     """Converts a number or its text to an int.
 
-    Raises TypeError or ValueError if SQLite cannot store it, because such a row would fail every merge of its file.
+    Raises TypeError or ValueError if SQLite cannot store it, because such a row would fail every merge of its database.
     """
     number = int(value)
     if not -_INTEGER_MAX <= number <= _INTEGER_MAX:

@@ -16,7 +16,6 @@ from typing import Any
 import apsw
 
 from objstore.core.object_row import ObjectRow
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db import metadata as meta
 from objstore.db.account import broker
 from objstore.db.connection import connect, identity_of, is_operational, retry_while_busy
@@ -35,7 +34,6 @@ from objstore.db.sync_points import INCOMING, max_row, note_original, raise_sync
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
-from objstore.runtime.disk.sql_header import PageFormat
 from objstore.wire.replication.replicate_database import DatabaseState
 
 _STAT = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}
@@ -170,7 +168,7 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
         if not _take(fs, arrived, own):
             return False
         try:
-            _change_file(fs, own, partial(_adopt, database))
+            _change_file(fs, own, partial(assign_new_id, datadir=location.datadir, device=location.device))
         except apsw.Error as error:
             if not is_operational(error) or presence.is_dir(os.path.dirname(own)):
                 raise
@@ -205,7 +203,7 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
             return None
 
         def change(connection: Connection) -> int:
-            _adopt(database, connection)
+            assign_new_id(connection, location.datadir, location.device)
             absorb = partial(_absorb_rows, connection, other, location.datadir)
             fenced = seals.to_take_over(connection, retry_while_busy(partial(seals.read_ranges, other), time.sleep))
             known = _known_rows(connection, other, location.datadir)
@@ -232,13 +230,6 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
 
     merged = database.shared.threads.run(location.device_path, prepare)
     return merged is not None and database.locked(lambda: replace(merged))
-
-
-def _adopt(database: Database, received: Connection) -> None:
-    """A file from a peer that still has a higher format must not bring checksums back after they have been removed."""
-    assign_new_id(received, database.location.datadir, database.location.device)
-    if database.shared.stored_format < CHECKSUMS_FORMAT and received.page_format() is PageFormat.CHECKSUMS:
-        received.suspend_checksums()
 
 
 def _known_rows(connection: Connection, other: Connection, datadir: str) -> int:

@@ -29,7 +29,7 @@ from objstore.db.container.broker import KIND, SYNC_TO, ContainerStat, read_info
 from objstore.db.database import STALE_READ_WAIT_S, Database, Databases
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.maintenance.reclaim import OldestEntries, oldest_entries
-from objstore.db.pending import unmerged
+from objstore.db.pending.journal import pending_bytes
 from objstore.db.replication.outbound import local_state
 from objstore.db.saved_settings import settings_of_stat
 from objstore.db.scanner import UnreadableDatabase, read_file
@@ -86,7 +86,7 @@ def container_stat_of(location: Location) -> ContainerStat | None:
     """
     try:
         files = location.files()
-        found = _overview(files[0], CONTAINERS) if len(files) == 1 and not unmerged.size(location) else None
+        found = _overview(files[0], CONTAINERS) if len(files) == 1 and not pending_bytes(location) else None
     except UnreadableDatabase, OSError:
         return None
     return with_last_report(found.stat, files[0]) if found and found.stat else None

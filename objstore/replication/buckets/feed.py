@@ -218,8 +218,7 @@ class BucketFeed:
                 replies[response.node.index or 0] = reply
         if not slots.is_majority(replies, replies):
             raise ReplicationUnavailable(
-                f"Only {len(replies)} of {len(members)} replicas of the database {quoted(path)} are available and "
-                "of a release with bucket replication."
+                f"Only {len(replies)} of {len(members)} replicas of the database {quoted(path)} are available."
             )
         counted = in_sync.indexes if len(members) > 1 else replies.keys()
         is_complete = slots.is_majority([index for index in counted if replies[index].is_complete], counted)

@@ -1,7 +1,7 @@
 """Selects the databases that a replicator must visit, by comparing their summaries with those of the other replicas.
 
-A database that all responding peers have in the same state is skipped, unless it is due for upkeep. With a peer that
-provides no summaries, such as a Swift server, every database is visited.
+A database that all responding peers have in the same state is skipped, unless it is due for upkeep. If a peer's
+response lacks a partition, all of its databases are visited.
 
 The replicas are read at different moments, so those of a container with a steady trickle of writes seldom look equal.
 The visit of such a container waits for up to BUSY_INTERVAL_S, unless enough rows have arrived to make a sync point lag,

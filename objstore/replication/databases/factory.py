@@ -42,13 +42,7 @@ def make_replicator[S: (AccountReplicatorSettings, ContainerReplicatorSettings)]
     )
     ip, port = surroundings.address
     idle_count = IDLE_CONNECTIONS_PER_PASS + settings.concurrency
-    databases = Databases(
-        kind,
-        logger,
-        idle_connections=idle_count,
-        prefers_repair=cluster.prefers_repair,
-        stored_format=cluster.stored_format,
-    )
+    databases = Databases(kind, logger, idle_connections=idle_count, prefers_repair=cluster.prefers_repair)
     clock = surroundings.clock
     sync_states = SyncStateStore(
         surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age

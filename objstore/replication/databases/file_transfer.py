@@ -3,7 +3,7 @@
 1. A snapshot is written as a *.tmp file in the database's directory. The replicator removes old ones that it finds.
    It is named after the peer and a slot, and locked. A large file has one slot, so one process sends it at a time.
 2. rsync copies the snapshot to the peer's tmp/, if a module is configured. If there is none or rsync fails, the file is
-   uploaded in pieces by REPLICATE, which only objstore's servers support (doc/decisions/0010).
+   uploaded in pieces by REPLICATE (doc/decisions/0010).
    Its name there has the slot too, so concurrent senders do not mix their files, and failed transfers do not pile up.
 3. complete_rsync or rsync_then_merge installs the file as the peer's database. Only the peer removes the file that it
    replaces.

@@ -67,7 +67,7 @@ class DatabaseHealer:
             is_done = loss is Loss.ROWS and _is_deleted_for_good(database)
         else:
             assert own is not None
-            is_done = _is_settled(times) and self._refill(database, ring, own, database.exists) is Refill.COMPLETE
+            is_done = _is_settled(times) and self._refill(database, ring, own) is Refill.COMPLETE
         return is_done and losses.end_loss(database, times)
 
     def backfill(self, database: Database, loss: Loss, ring: Ring, target: ReplicaLocation) -> Refill:
@@ -75,7 +75,7 @@ class DatabaseHealer:
         vouches = self._vouches(database, ring, target)
         if vouches is None or not (vouches or _is_settled(losses.marker_times(database))):
             return Refill.UNDECIDED
-        result = self._refill(database, ring, target.id, False, [target.id] * vouches)
+        result = self._refill(database, ring, target.id, [target.id] * vouches)
         place = DatabaseLocation(target, _partition(database, ring), database.location.hash)
         if result is Refill.NO_SOURCE and not self._mark(place, loss, if_missing=False):
             return Refill.UNDECIDED
@@ -94,15 +94,11 @@ class DatabaseHealer:
             return None
         if not reply.is_success:
             return False
-        confirmed = backfill.confirmed([partition], reply.headers, reply.body)
-        return confirmed is not None and (bool(confirmed) or None)
+        return bool(backfill.confirmed([partition], reply.headers, reply.body)) or None
 
-    def _refill(
-        self, database: Database, ring: Ring, target: int, trusts_swift: bool, vouching: Sequence[int] = ()
-    ) -> Refill:
+    def _refill(self, database: Database, ring: Ring, target: int, vouching: Sequence[int] = ()) -> Refill:
         """Asks all other members to push the database to the drive `target`.
 
-        trusts_swift: Counts the servers that cannot be asked to push, because their replicators have sent a file.
         vouching: The IDs of the drives that count without being asked.
         """
         partition, hash_hex = _partition(database, ring), database.location.hash
@@ -113,11 +109,8 @@ class DatabaseHealer:
             reply = self.peers.catch_up(node, partition, headers, body)
             if isinstance(reply, NodeFailure):
                 has_all_responses = False
-            elif reply.is_success or reply.status == HTTPStatus.BAD_REQUEST:
-                confirmed = backfill.confirmed([partition], reply.headers, reply.body)
-                if confirmed or (confirmed is None and trusts_swift):
-                    confirming.add(node.id)
-                has_all_responses &= confirmed != frozenset()
+            elif reply.is_success and backfill.confirmed([partition], reply.headers, reply.body):
+                confirming.add(node.id)
             else:
                 has_all_responses &= DAMAGED in reply.headers or reply.status == HTTPStatus.CONFLICT
         if includes_every_majority(members, confirming):

@@ -2,7 +2,7 @@
 call replicate().
 
 Arguments are validated before anything is changed, because a replica must not store data that it cannot read again.
-Invalid arguments get 400, where Swift fails with 500. See doc/formats/databases.md.
+Invalid arguments get 400. See doc/formats/databases.md.
 """
 
 import json

@@ -1,14 +1,13 @@
 """Moves databases to the partition that the ring's power gives them, on the same drive.
 
-A database has a journal and a pending file, so it cannot be linked into two partitions. Its whole directory is renamed
-under its locks instead, and servers find it in either place (db/database_file.py). A rename never replaces a
+A database has a rollback journal and a lock file, so it cannot be linked into two partitions. Its whole directory is
+renamed under its locks instead, and servers find it in either place (db/database_file.py). A rename never replaces a
 database: if the drive has two copies, the replicator merges the misplaced one into the other, as it does for a handoff.
 """
 
 import math
 import os
 from collections.abc import Iterator
-from contextlib import nullcontext
 
 from objstore.core.errors import NotFound
 from objstore.db import on_disk
@@ -49,8 +48,7 @@ def relocate(database: Database, power: int, now_s: float) -> Database | None:
         # A snapshot or a vacuum that is running fails, and would no longer find its files to remove them.
         remove_old_copies(fs, source, math.inf)
         fs.make_directories(os.path.dirname(target.directory))
-        rows = journal.journal_of(source)
-        with rows.moving(fs, source, target) if shared.uses_journal or rows.is_in_use else nullcontext():
+        with journal.journal_of(source).moving(fs, source, target):
             fs.rename_durable(source.directory, target.directory)  # This fails if the target has gained any file.
         target.note_change()
         suffix = os.path.dirname(source.directory)

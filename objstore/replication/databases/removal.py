@@ -8,17 +8,15 @@ for the lock then finds no database, and gets 404.
 
 import os
 import time
-from contextlib import nullcontext
 
 from objstore.db import second_copy
 from objstore.db.connection import connect, retry_while_busy
 from objstore.db.database import Database
 from objstore.db.location import Location
-from objstore.db.pending import journal, records, unmerged
+from objstore.db.pending import journal
 from objstore.db.replication.outbound import local_state
 from objstore.runtime.disk.fs import Fs
 
-_LEFTOVERS = (".db.pending", ".db-journal")
 _COPIES = (".tmp", ".tmp-journal")
 
 
@@ -31,7 +29,7 @@ def remove_unchanged(database: Database, fingerprint: tuple[object, ...]) -> boo
 
     def remove() -> bool:
         files = location.files()
-        if len(files) != 1 or unmerged.size(location):
+        if len(files) != 1 or journal.pending_bytes(location):
             return False
         connection = retry_while_busy(lambda: connect(files[0]), time.sleep)
         try:
@@ -42,9 +40,8 @@ def remove_unchanged(database: Database, fingerprint: tuple[object, ...]) -> boo
                 return False
         finally:
             connection.close()
-        rows = journal.journal_of(location)
-        with rows.removing(fs) if database.shared.uses_journal or rows.is_in_use else nullcontext():
-            if unmerged.size(location):
+        with journal.journal_of(location).removing(fs):
+            if journal.pending_bytes(location):
                 return False
             second_copy.remove(fs, location)
             fs.unlink(files[0])
@@ -63,7 +60,7 @@ def remove_empty(database: Database) -> bool:
     location = database.location
 
     def remove() -> bool:
-        if location.files() or records.size(location.pending_path):
+        if location.files():
             return False
         _remove_directories(database.shared.fs, location)
         return True
@@ -79,8 +76,7 @@ def _remove_directories(fs: Fs, location: Location) -> None:
 
     The lock file is the last file to be removed. A process that waits for the lock notices the removal (Fs.lock).
     """
-    for suffix in _LEFTOVERS:
-        fs.unlink(f"{location.directory}/{location.hash}{suffix}")
+    fs.unlink(f"{location.new_path}-journal")
     fs.unlink(location.lock_path)
     directory = location.directory
     for _ in ("hash", "suffix", "partition"):

@@ -1,6 +1,6 @@
 """The sending side of database replication, which brings one remote replica up to date.
 
-    sync ─┬─ 404: the whole file (complete_rsync); a peer that refuses files gets an empty database and then rows
+    sync ─┬─ 404: the whole file (complete_rsync); if that fails, an empty database and then rows
           └─ 200: the peer's newer state is merged locally; shard ranges are exchanged; then
                 equal, or all merged      nothing
                 far behind                the whole file (rsync_then_merge)
@@ -85,7 +85,7 @@ class RowLimits:
 
     per_diff: The number of rows in one merge_items request.
     max_diffs: The multiple of per_diff that one peer receives in one pass, at most.
-    growth_max: The multiple of per_diff that a fast objstore server receives in one request, at most.
+    growth_max: The multiple of per_diff that a fast peer receives in one request, at most.
 
     Names are scattered over the index. In a larger transaction more of them share a page, which is written and synced
     only once. A server that pushes rows itself must also serve clients while it reads them, so it sends no more than
@@ -411,7 +411,7 @@ class _Exchange:
                 break
             started_s = clock.monotonic()
             reply = peers.merge_items(self.place, rows, self.state.id)
-            is_quick = response.is_ours and clock.monotonic() - started_s < _QUICK_S
+            is_quick = clock.monotonic() - started_s < _QUICK_S
             if is_quick:
                 batch_rows = min(batch_rows * 2, least * self.sender.limits.growth_max)
             else:
@@ -434,7 +434,7 @@ class _Exchange:
         Returns the ROWID up to which the peer has all rows. After any failure, the caller sends the rest in full.
         """
         after, state, peers = todo.after, self.state, self.sender.peers
-        if not response.is_ours or state.container is None:
+        if state.container is None:
             return after
         # Both replicas have received their rows in nearly the same order.
         shift = response.state.max_row - state.max_row

@@ -19,8 +19,7 @@ from objstore.db import on_disk
 from objstore.db.database import Database, Databases
 from objstore.db.location import Location
 from objstore.db.on_disk import FileSignature
-from objstore.db.pending import unmerged
-from objstore.db.pending.journal import journal_at
+from objstore.db.pending.journal import journal_at, pending_bytes
 from objstore.db.replication.summary import LocalSummary, build_together, merge_pending, summary_of
 from objstore.db.scanner import DatabaseScanner, UnreadableDatabase
 from objstore.http.status import HTTPStatus
@@ -103,7 +102,7 @@ class SummaryReader:
 
         def look() -> bool:
             now = self._summary(location, on_disk.file_signature(location))
-            return bool(unmerged.size(location)) if now is None else now.shared != summary.shared
+            return bool(pending_bytes(location)) if now is None else now.shared != summary.shared
 
         return self._databases.threads.read(device_path, look)
 
@@ -141,7 +140,7 @@ class SummaryReader:
             (stamp,) = on_disk.change_tokens(device_path, datadir, (number,), self._clock.now().seconds)
             signed = [(each, on_disk.file_signature(each)) for each in on_disk.locations(device_path, datadir, number)]
             summaries = {each.hash: self._summary(each, signature) for each, signature in signed}
-            waiting = [each for each, _ in signed if summaries[each.hash] is None and unmerged.size(each)]
+            waiting = [each for each, _ in signed if summaries[each.hash] is None and pending_bytes(each)]
             found.append(LocalPartition(number, stamp, on_disk.contents_of(signed), summaries))
         return waiting
 
@@ -150,7 +149,7 @@ class SummaryReader:
 
     def _summary(self, location: Location, signature: FileSignature | None) -> LocalSummary | None:
         try:
-            if signature is None or unmerged.size(location) or has_copies(location):
+            if signature is None or pending_bytes(location) or has_copies(location):
                 return None
             return self._scanner.result(location, signature)
         except UnreadableDatabase, OSError:

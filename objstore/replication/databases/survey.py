@@ -20,8 +20,6 @@ def unmatched(databases: Databases, device_path: str, power: int) -> Iterator[Lo
     """Yields the databases to inspect. Blocks. Raises OSError."""
     datadir = databases.kind.datadir
     left = set(filter(is_hash, second_copy.hashes(device_path, datadir)))
-    if not (left or databases.creates_copies):
-        return
     for partition in on_disk.partitions(device_path, datadir):
         for location in on_disk.locations(device_path, datadir, partition):
             if (path := location.current()) is not None:

@@ -2,7 +2,7 @@
 alternative to rsync.
 
 As after rsync, complete_rsync or rsync_then_merge then verifies, syncs and installs the file. The upload itself
-therefore promises no durability. Swift does not have this extension (doc/decisions/0010).
+therefore promises no durability. See doc/decisions/0010.
 """
 
 import errno

@@ -1,7 +1,7 @@
 """Database summaries, with which a replicator compares the databases of many partitions in one request. Pure.
 
-This is an extension. Writes nearly always reach all replicas, and confirming that with one `sync` for each database and
-peer (replicate_database.py) would cost more than the writes did.
+Writes nearly always reach all replicas, and confirming that with one `sync` for each database and peer
+(replicate_database.py) would cost more than the writes did.
 
     > REPLICATE /device/partition                            the first of the partitions
     > Content-Type: application/x-objstore-database-summaries
@@ -12,7 +12,7 @@ peer (replicate_database.py) would cost more than the writes did.
                                                              them is slow
 
 The token (change_tokens.py) is in hexadecimal digits, and was taken before the databases were read. A database that has
-no summary is left out like a missing one. Other servers respond with 400.
+no summary is left out like a missing one.
 """
 
 import json

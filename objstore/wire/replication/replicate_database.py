@@ -15,23 +15,21 @@ Every operation returns 404 if the database does not exist, and complete_rsync r
 arguments of `sync` are in the order of STATE, and its response uses those names as keys.
 
 The replicas of a busy container always differ by a few rows in flight, and each has received the others directly. The
-sender therefore first asks which rows are needed. This is an extension; other servers return 400.
+sender therefore first asks which rows are needed.
 
     offer_items          [[name, created_at, policy index], …], first ROWID, last ROWID
                                                      < 200 with the indexes of the rows that the receiver does not have
                                                        between those two of its own ROWIDs
 
 A replica that has lost data without a source passes its damage marker (db/damage.py) to the drive that takes its place.
-This is an extension; other servers return 400.
 
     mark_incomplete      whether the sender has its settings, whether to spare a database that exists
                                                      < 204
 
 A drive receives one large file at a time. The sender asks for its turn with a body of one byte of TURN_TYPE and
-`Expect: 100-continue`. The turn lasts from 100 Continue until that byte arrives, or the connection ends. This is an
-extension; other servers send 100 Continue at once, and finally 400.
+`Expect: 100-continue`. The turn lasts from 100 Continue until that byte arrives, or the connection ends.
 
-Without rsync, a file is sent in pieces. This is an extension; other servers return 400.
+Without rsync, a file is sent in pieces.
 
     > REPLICATE /device/partition/hash
     > Content-Type: application/octet-stream

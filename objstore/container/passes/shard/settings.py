@@ -10,7 +10,7 @@ from objstore.daemon.settings import DaemonSettings
 class ContainerSharderSettings(DaemonSettings):
     """Splits the listings of large buckets into shards, and merges shards that have become small."""
 
-    # Swift's sharder may read the same section. Its keys are accepted, and have no effect here.
+    # The keys of Swift's sharder are accepted, and have no effect.
     WILDCARDS = tuple(
         """
         auto_shard broker_timeout cleave_ container_sharding_timeout databases_per_second existing_shard_ expansion_

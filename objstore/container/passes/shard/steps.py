@@ -79,14 +79,12 @@ class ShardSteps:
                 counts = {each.name: each.object_count for each in shown.listed} | {root: info.entry_count}
                 return RootState(stored.reconciled(shown).counted(counts), etag, info.policy_index, _deleted_at(table))
             if may_rebuild:
-                self._require_support([root])
                 data, etag = shown.dump(), self._stored(shown, etag)
         raise MapChanged
 
     def begin(self, state: RootState, sources: Sequence[ShardRange], bounds: Sequence[str]) -> RootState:
-        """Records a new change. Raises ShardingRefused."""
+        """Records a new change."""
         begun = state.map.begun(sources, bounds, self.clock.now())
-        self._require_support([begun.root, *(each.name for each in (*sources, *begun.unannounced))])
         state = self._store(state, begun)
         _log.info("container=%r sources=%d destinations=%d: change begun", begun.root, len(sources), len(bounds) + 1)
         return state
@@ -207,11 +205,6 @@ class ShardSteps:
         return table is not None and all(
             each.name == shard and each.state == ShardState.ACTIVE for each in table.ranges
         )
-
-    def _require_support(self, paths: Sequence[str]) -> None:
-        for path in {self.peers.place(path)[0]: path for path in paths}.values():
-            if not self.peers.are_supported(path):
-                raise ShardingRefused("a container server runs Swift")
 
     def _store(self, state: RootState, changed: ShardMap) -> RootState:
         return state._replace(map=changed, etag=self._stored(changed, state.etag))

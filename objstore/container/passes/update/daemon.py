@@ -52,7 +52,7 @@ from objstore.db.container.broker import KIND, ContainerBroker, ContainerStat
 from objstore.db.database import Database, Databases
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.on_disk import FileSignature, file_signature
-from objstore.db.pending import unmerged
+from objstore.db.pending.journal import pending_bytes
 from objstore.db.replication.summary import container_stat_of
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
@@ -403,7 +403,7 @@ def _failed(job: ReportContainer, error: Exception) -> Counts:
 
 def _look_at(job: ReportContainer) -> tuple[ContainerStat | None, bytes, bool]:
     """Returns the stat row if that needs no merge, the last report, and whether the database has pending rows."""
-    return container_stat_of(job.location), _last_report(job), bool(unmerged.size(job.location))
+    return container_stat_of(job.location), _last_report(job), bool(pending_bytes(job.location))
 
 
 def _last_report(job: ReportContainer) -> bytes:
