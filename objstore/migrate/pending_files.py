@@ -38,6 +38,7 @@ from objstore.db.errors import ReadFailed
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import ACCOUNTS, Location, locations, partitions
 from objstore.db.lost_rows import keep_in_quarantine, mark_lost_rows
+from objstore.db.maintenance.audit import shows_damage
 from objstore.db.pending import records
 from objstore.db.pending.journal import journal_of
 from objstore.db.pending.records import SEPARATOR, UNREADABLE, ParsedRecords
@@ -136,6 +137,8 @@ def _merge(database: Database) -> None:
     except Corrupt:
         pass  # The file is in quarantine with its database, which the replicators restore.
     except (ReadFailed, apsw.Error, ValueError, TypeError) as error:
+        if isinstance(error, apsw.Error) and not shows_damage(error):
+            raise
         # The auditor deals with the database. Its damage must not keep the whole drive out of service.
         kept = mark_lost_rows(fs, location, data, _SUFFIX)
         _log.error("path=%r quarantined=%r error=%r: the database is too damaged for its rows", path, kept, error)

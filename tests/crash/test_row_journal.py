@@ -12,7 +12,6 @@ from objstore.core.part_power import partition_at
 from objstore.db import losses
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
-from objstore.db.maintenance.lowering import lower_drive
 from objstore.db.pending import journal
 from objstore.db.replication.summary import build_together
 from objstore.replication.databases.relocation import relocate
@@ -23,8 +22,8 @@ from tests.support.databases import LOGGER, NOW, SECRETS, device, row, time_of
 POWER = 3
 
 
-def broker_at(place, name="a", fs=None, stored_format=6):
-    databases, hash_hex = Databases(KIND, LOGGER, fs or Fs(), stored_format=stored_format), SECRETS.hash_path("A", name)
+def broker_at(place, name="a", fs=None):
+    databases, hash_hex = Databases(KIND, LOGGER, fs or Fs()), SECRETS.hash_path("A", name)
     return ContainerBroker(databases.at(device(place), str(partition_at(hash_hex, POWER)), hash_hex))
 
 
@@ -54,16 +53,16 @@ def listings(place):
     return found
 
 
-def changing(change, stored_format=6):
+def changing(change):
     def run(place, fs):
-        with closing((broker := broker_at(place, "a", fs, stored_format)).database.shared):
+        with closing((broker := broker_at(place, "a", fs)).database.shared):
             change(broker)
 
     return run
 
 
 def create(broker, name="a"):
-    ContainerTemplate().create(broker, "A", name, NOW, 0, {}, may_log=True)
+    ContainerTemplate().create(broker, "A", name, NOW, 0, {}, may_stay_unbuilt=True)
 
 
 def unbuilt(*buckets):
@@ -94,11 +93,7 @@ def build(broker):
 
 
 def delete(broker):
-    ContainerBroker(broker.database, may_log=True).delete(time_of(50), is_final=True)
-
-
-def lower(broker):
-    lower_drive(broker.database.shared, broker.database.location.device_path, POWER)
+    broker.delete(time_of(50), is_final=True)
 
 
 ADD = changing(lambda broker: broker.add(row("new")))
@@ -114,13 +109,10 @@ OPERATIONS = {
     "creation": Operation(changing(create), states, unbuilt("b")),
     "deletion while unbuilt": Operation(changing(delete), states, unbuilt("a", "b")),
     "build": Operation(changing(build), states, unbuilt("a", "b")),
-    "lowering": Operation(changing(lower, 5), listings, with_rows("old")),
 }
 
 
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=[pytest.mark.long] * (name == "lowering")) for name in OPERATIONS]
-)
+@pytest.mark.parametrize("name", OPERATIONS)
 def test_a_power_cut_leaves_the_old_or_the_new_listing(name, tmp_path):
     operation = OPERATIONS[name]
     old, new = before_and_after(operation, tmp_path)

@@ -4,13 +4,13 @@ import logging
 import shutil
 import time
 from collections.abc import Iterable
-from contextlib import closing, suppress
+from contextlib import AbstractContextManager, closing, suppress
 from pathlib import Path
+from unittest import mock
 
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.object_row import ObjectRow
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import Timestamp
 from objstore.db import on_disk
 from objstore.db.account import broker
@@ -19,6 +19,7 @@ from objstore.db.container import broker as container
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Databases
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.sql import Connection
 
 SECRETS = HashSecrets(b"vector-prefix", b"vector-suffix")
 VECTORS = Path(__file__).parents[1] / "vectors" / "disk"
@@ -39,9 +40,9 @@ def account_databases(fs: Fs | None = None) -> Databases:
     return Databases(broker.KIND, LOGGER, fs or Fs(time.sleep))
 
 
-def merge_pending_rows(drives: Iterable[Path], stored_format: int = CHECKSUMS_FORMAT) -> None:
+def merge_pending_rows(drives: Iterable[Path]) -> None:
     """Does now what the container servers do later. A new container has no file before that."""
-    with closing(Databases(container.KIND, LOGGER, Fs(time.sleep), stored_format=stored_format)) as databases:
+    with closing(container_databases()) as databases:
         for drive in map(str, drives):
             for partition in on_disk.partitions(drive, "containers"):
                 for location in on_disk.locations(drive, "containers", partition):
@@ -73,11 +74,16 @@ def make_account(tmp_path: Path, name: str = "AUTH_v", databases: Databases | No
     return broker
 
 
-def adopt_vector(tmp_path: Path, databases: Databases, hash_hex: str) -> str:
+def without_checksums() -> AbstractContextManager[object]:
+    """Within this context, a broker's create() makes a file like those that the upgrade finds."""
+    return mock.patch.object(Connection, "enable_checksums", lambda self: None)
+
+
+def adopt_vector(tmp_path: Path, databases: Databases, hash_hex: str, *, with_pending: bool = False) -> str:
     """Copies the database with this hash from the test vectors to its location, and returns its directory."""
     location = databases.at(device(tmp_path), "7", hash_hex).location
     Path(location.directory).mkdir(parents=True)
-    for suffix in (".db", ".db.pending"):
+    for suffix in (".db", ".db.pending") if with_pending else (".db",):
         shutil.copy(VECTORS / f"{hash_hex}{suffix}", location.directory)
     return location.directory
 

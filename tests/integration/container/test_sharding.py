@@ -522,12 +522,6 @@ def test_replication_writes_nothing_to_an_idle_sharded_container(site):
     eventually(is_unchanged_by_a_pass, "a pass changes nothing")
 
 
-def test_a_server_without_sharding_is_recognized(site):
-    assert site.peers.are_supported(ROOT)
-    site.nodes.unknown_methods.add(sharding.SHARD)
-    assert not site.peers.are_supported(ROOT)
-
-
 def test_invalid_requests_change_nothing(site):
     own, stamp = site.table[ROOT]._asdict(), site.now()
     shard = site.range(".shards_AUTH_v/s", "", "m", ShardState.ACTIVE)._asdict()

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from objstore.daemon.database_auditor import DatabaseAuditor
-from objstore.daemon.database_formats import FormatUpkeep
+from objstore.daemon.database_formats import ChecksumUpkeep
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.db.page_checksums import has_checksums
 from objstore.http.client.refusals import PeerRefusals
@@ -15,8 +15,9 @@ from objstore.http.wsgi.response import plain
 from objstore.inventory import formats
 from objstore.inventory.formats import PeerConfirmation
 from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.sql_header import SUSPENDED_ID
 from tests.support.database_replicas import LOGGER, Replicas
-from tests.support.databases import row, time_of
+from tests.support.databases import row, time_of, without_checksums
 from tests.support.identities import KEYED
 from tests.support.storage_nodes import StorageNodes
 
@@ -40,18 +41,17 @@ def replicas(nodes, monkeypatch):
 
 def make(replicas, *rows_of_replicas):
     """Creates replicas without checksums, each with its own rows."""
-    replicas.databases.stored_format = 5
-    brokers = replicas.make_all()
+    with without_checksums():
+        brokers = replicas.make_all()
     for broker, rows in zip(brokers, rows_of_replicas, strict=False):
         broker.add_many(rows)
     return brokers
 
 
-def audited(replicas, position=0, stored_format=6, identity=KEYED):
-    replicas.databases.stored_format = stored_format
+def audited(replicas, position=0, identity=KEYED):
     devices = Devices(replicas.nodes.device_root(replicas.order()[0][position].id), False)
-    upkeep = FormatUpkeep(PeerConfirmation.of(replicas.cluster, replicas.kind, identity))
-    auditor = DatabaseAuditor("auditor", replicas.databases, devices, LOGGER, formats=upkeep)
+    upkeep = ChecksumUpkeep(PeerConfirmation.of(replicas.cluster, replicas.kind, identity))
+    auditor = DatabaseAuditor("auditor", replicas.databases, devices, LOGGER, checksums=upkeep)
     return sum((Counter(auditor.run(job)) for job in auditor.jobs(EVERYTHING)), Counter())
 
 
@@ -63,12 +63,13 @@ def gains_checksums(replicas, position=0):
 
 
 @pytest.mark.parametrize("kind", ["account", "container"])
-def test_the_auditor_follows_the_format_in_both_directions(nodes, kind):
+def test_the_auditor_adds_checksums_that_are_missing_or_suspended(nodes, kind):
     with closing(Replicas(nodes, kind)) as replicas:
-        path = make(replicas)[0].database.current()
-        assert audited(replicas, stored_format=5) == {"passed": 1} and not has_checksums(path)
+        database = make(replicas)[0].database
+        assert not has_checksums(database.current())
         assert gains_checksums(replicas) and audited(replicas) == {"passed": 1}
-        assert audited(replicas, stored_format=5) == {"passed": 1, "lowered": 1} and not has_checksums(path)
+        database.write(lambda connection: connection.execute(f"PRAGMA application_id = {SUSPENDED_ID}"))
+        assert not has_checksums(database.current())
         assert gains_checksums(replicas)
 
 

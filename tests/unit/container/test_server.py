@@ -250,13 +250,13 @@ def test_rows_are_redirected_as_recorded(sharding, name):
     answer = call(sharding, "PUT", request["path"], {k: v for k, v in request["headers"] if k != "Host"})
     assert answer.status == exchange["response"]["status"]
     headers = {k.lower(): v for k, v in exchange["response"]["headers"]}
-    for key in ("location", "x-backend-location-is-quoted", "x-backend-redirect-timestamp"):
+    for key in ("location", "x-backend-redirect-timestamp"):
         assert answer.headers.get(key) == headers.get(key)
 
 
-def test_redirect_that_needs_quoting_is_not_forced_on_old_callers(sharding):
+def test_the_location_of_a_redirect_is_quoted(sharding):
     answer = put_row(sharding, "k04%20x", path=ROOT, x_backend_accept_redirect="true")
-    assert answer.status == 201
+    assert answer.status == 301 and answer.headers["location"].endswith("/k04%20x")
 
 
 def test_shard_is_made_by_its_range_when_allowed(app):

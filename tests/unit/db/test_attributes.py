@@ -13,7 +13,7 @@ from objstore.container.passes.lifecycle.discovery import names_if_has_rules
 from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.report_state import IN_DOUBT, is_in_doubt, needs_report
 from objstore.container.template import ContainerTemplate
-from objstore.db.container.broker import ContainerBroker, read_info, set_policy
+from objstore.db.container.broker import read_info, set_policy
 from objstore.db.maintenance.snapshot import read_snapshot
 from objstore.db.replication import summary
 from objstore.db.replication.inbound import assign_new_id
@@ -147,7 +147,6 @@ def test_an_acknowledgement_is_withdrawn(broker, change):
 def test_an_acknowledgement_clears_the_columns_so_that_the_next_one_needs_no_commit(broker):
     broker.reported(NOW.internal, "0", 5, 5)
     broker.acknowledge(broker.info())
-    # Swift's updater would miss the counts' return to the former values if the columns kept them.
     assert is_in_doubt(broker.database.read(read_info)) and not needs_report(broker.info())
     broker.add(row("a"))
     info, content = broker.info(), Path(path_of(broker)).read_bytes()
@@ -155,8 +154,8 @@ def test_an_acknowledgement_clears_the_columns_so_that_the_next_one_needs_no_com
     assert Path(path_of(broker)).read_bytes() == content and not needs_report(broker.info())
 
 
-def test_in_the_native_format_the_report_of_a_deletion_needs_no_commit_and_permits_the_removal(broker):
-    broker, hooks = ContainerBroker(broker.database, may_log=True), ContainerReplicationHooks(None, None, None)
+def test_the_report_of_a_deletion_needs_no_commit_and_permits_the_removal(broker):
+    hooks = ContainerReplicationHooks(None, None, None)
     broker.delete(time_of(5), is_final=True)
     broker.database.flush()
     content = Path(path_of(broker)).read_bytes()
@@ -165,14 +164,10 @@ def test_in_the_native_format_the_report_of_a_deletion_needs_no_commit_and_permi
     assert broker.database.read(hooks.may_go) and Path(path_of(broker)).read_bytes() == content
 
 
-@pytest.mark.parametrize("reason", ["deleted", "no attributes"])
-def test_some_acknowledgements_are_committed(broker, monkeypatch, reason):
+def test_without_attributes_an_acknowledgement_is_committed(broker, monkeypatch):
     broker.acknowledge(broker.info())
-    if reason == "deleted":
-        broker.delete(time_of(5))
-    else:
-        for name in ("getxattr", "setxattr", "removexattr"):
-            monkeypatch.setattr(os, name, refuse)
+    for name in ("getxattr", "setxattr", "removexattr"):
+        monkeypatch.setattr(os, name, refuse)
     broker.acknowledge(broker.info())
     assert not needs_report(broker.database.read(read_info))
     assert not needs_report(container_stat_of(broker.database.location))

@@ -20,6 +20,7 @@ from objstore.db.account.broker import AccountBroker
 from objstore.db.connection import Handle, connect, identity_of
 from objstore.db.database import Database
 from objstore.db.pending import records
+from objstore.db.pending.journal import RowJournal, pending_bytes
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection, error_with
@@ -82,7 +83,13 @@ def names(broker, policy=0):
 
 
 def pending_size(broker):
-    return records.size(broker.database.location.pending_path)
+    return pending_bytes(broker.database.location)
+
+
+def stored_records(broker):
+    """Returns the records that another process would find."""
+    location = broker.database.location
+    return RowJournal(location.device_path, location.datadir).read_unrepaired(location)
 
 
 @pytest.mark.parametrize("code", [errno.EIO, errno.EROFS, errno.ENOSPC], ids=["failing", "read-only", "full"])
@@ -137,7 +144,7 @@ def test_a_journal_that_cannot_be_created_is_a_failure_of_the_drive(tmp_path):
 def test_row_is_on_disk_when_add_returns(tmp_path):
     broker = make_container(tmp_path)
     broker.add(row("o"))
-    rows, _ = records.parse(records.read(broker.database.location.pending_path), records.object_row)
+    rows, _ = records.parse(stored_records(broker), records.object_row)
     assert rows == [row("o")]
 
 
@@ -150,12 +157,12 @@ def test_a_commit_is_durable_before_its_pending_rows_go(tmp_path, is_left_to_us)
     broker = make_container(tmp_path, databases=databases)
     broker.add(row("o"))
     fs.events.clear()
+    removal, forget = ("remove records",), databases.unbuilt.forget
+    databases.unbuilt.forget = lambda *given: fs.events.append(removal) or forget(*given)
     broker.database.flush()
     directory = broker.database.location.directory
-    assert [event for event in fs.events if event[0] != "sync"] == [
-        *[("sync directory", directory)] * is_left_to_us,
-        ("truncate", os.path.basename(broker.database.location.pending_path)),
-    ]
+    synced = [event for event in fs.events[: fs.events.index(removal)] if event[0].startswith("sync")]
+    assert synced == [("sync directory", directory)] * is_left_to_us and not pending_size(broker)
 
 
 def test_reader_sees_rows_that_are_only_pending(tmp_path):
@@ -191,7 +198,7 @@ def test_every_writer_of_a_failed_group_hears_of_it(tmp_path):
     assert pending_size(broker) == 0
 
 
-def test_long_pending_file_is_merged_by_its_writer(tmp_path):
+def test_many_pending_rows_are_merged_by_their_writer(tmp_path):
     broker = make_container(tmp_path)
     rows = [row(f"{'n' * 200}{number}") for number in range(500)]
     broker.add_many(rows)
@@ -202,12 +209,12 @@ def test_long_pending_file_is_merged_by_its_writer(tmp_path):
     assert broker.info(fresh=False).object_count == 500
 
 
-def test_merge_that_crashed_before_truncation_is_harmless(tmp_path):
+def test_merge_that_crashed_before_the_removal_of_its_records_is_harmless(tmp_path):
     broker = make_container(tmp_path)
     broker.add(row("o", size=5))
-    data = Path(broker.database.location.pending_path).read_bytes()
+    data = stored_records(broker)
     before = broker.info()
-    Path(broker.database.location.pending_path).write_bytes(data)
+    broker.database.append([data])
     assert broker.info() == before
 
 
@@ -228,7 +235,8 @@ def test_change_that_fails_leaves_nothing(tmp_path):
 def test_reader_takes_stale_data_when_another_holds_the_lock(tmp_path):
     broker = make_container(tmp_path)
     broker.add(row("o"))
-    with Fs().lock(broker.database.location.lock_path, 1):
+    with closing(connect(broker.database.location.new_path)) as other:
+        other.execute("BEGIN IMMEDIATE")
         assert broker.info().object_count == 0
     assert broker.info().object_count == 1
 
@@ -247,48 +255,6 @@ def test_whoever_changes_or_replaces_a_database_gives_up_when_another_writes(tmp
     broker.database.write(lambda connection: None, timeout_s=0.01)
 
 
-@pytest.mark.parametrize(
-    "change", [lambda database: database.write(lambda connection: 1), lambda database: database.locked(lambda: 1)]
-)
-def test_who_takes_the_two_locks_the_other_way_round_is_given_way(tmp_path, change):
-    """As Swift's servers do on a disk that both share, and an earlier release while a node is upgraded."""
-    broker = make_container(tmp_path)
-    broker.add(row("o"))
-    location = broker.database.location
-    has_lock, ended = threading.Event(), []
-
-    def other():
-        with Fs(time.sleep).lock(location.lock_path, 10):
-            has_lock.set()
-            connection = Connection(location.current(), timeout_s=25)
-            while not is_held(location.current()):
-                time.sleep(0.01)
-            connection.execute("BEGIN IMMEDIATE")
-            ended.append("other")
-            connection.close()
-
-    thread = threading.Thread(target=other)
-    thread.start()
-    has_lock.wait(10)
-    assert change(broker.database) == 1
-    thread.join(10)
-    assert ended == ["other"]
-
-
-def is_held(path):
-    """Returns whether any connection holds SQLite's write lock."""
-    connection = Connection(path)
-    try:
-        connection.execute("BEGIN IMMEDIATE")
-    except apsw.BusyError:
-        return True
-    else:
-        connection.execute("ROLLBACK")
-    finally:
-        connection.close()
-    return False
-
-
 def test_rows_are_taken_while_a_change_goes_on(tmp_path):
     broker, has_begun, may_end = make_container(tmp_path), threading.Event(), threading.Event()
 
@@ -305,7 +271,7 @@ def test_rows_are_taken_while_a_change_goes_on(tmp_path):
     may_end.set()
     task.join()
     assert broker.info(fresh=False).object_count == 1
-    waiting, _ = records.parse(records.read(broker.database.location.pending_path), records.object_row)
+    waiting, _ = records.parse(stored_records(broker), records.object_row)
     assert [one.name for one in waiting] == ["meanwhile"]
     broker.add(row("after"))
     assert names(broker) == ["after", "before", "meanwhile"]

@@ -1,11 +1,10 @@
-"""With stored_format = 6, damage to a database's pages is an error, and never a wrong row."""
+"""Damage to a database's pages is an error, and never a wrong row."""
 
 import os
 import shutil
 import sqlite3
 import subprocess
 import sys
-import time
 from contextlib import closing
 from itertools import product
 from pathlib import Path
@@ -16,13 +15,9 @@ import pytest
 from objstore.container.template import ContainerTemplate
 from objstore.core.errors import Corrupt
 from objstore.core.listing import Selection
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.db import live_copy
-from objstore.db.account import broker as accounts
 from objstore.db.connection import connect, identity_of, is_corrupt
-from objstore.db.container import broker as containers
 from objstore.db.container.shard_files import build_shard
-from objstore.db.database import Databases
 from objstore.db.file_copy import snapshot
 from objstore.db.maintenance import vacuum
 from objstore.db.maintenance.audit import audit
@@ -32,22 +27,21 @@ from objstore.db.page_checksums import has_checksums
 from objstore.db.replication import inbound
 from objstore.db.rows import merge_object_rows
 from objstore.runtime.disk import sql
-from objstore.runtime.disk.fs import Fs
 from objstore.wire.shard_range import ShardRange
-from tests.support.databases import LOGGER, NOW, SECRETS, make_account, make_container, row
+from tests.support.databases import NOW, SECRETS, make_account, make_container, row, without_checksums
 
 PAGE = 4096
 LONG_SETTING = {"X-Container-Sysmeta-Long": ["value" * 3000, NOW.internal]}
 
 
-def databases(kind=containers.KIND, stored_format=CHECKSUMS_FORMAT):
-    return Databases(kind, LOGGER, Fs(time.sleep), stored_format=stored_format)
-
-
-def filled(directory, count=300, stored_format=CHECKSUMS_FORMAT):
+def filled(directory, count=300, is_plain=False):
     directory.mkdir(exist_ok=True)
-    broker = make_container(directory, databases=databases(stored_format=stored_format), create=False)
-    ContainerTemplate().create(broker, "AUTH_v", "c", NOW, 0, LONG_SETTING)
+    broker = make_container(directory, create=False)
+    if is_plain:
+        with without_checksums():
+            broker.create("AUTH_v", "c", NOW, NOW, 0, LONG_SETTING)
+    else:
+        ContainerTemplate().create(broker, "AUTH_v", "c", NOW, 0, LONG_SETTING)
     rows = [row(f"o{number:05}" * 20) for number in range(count)]
     broker.database.write(lambda connection: merge_object_rows(connection, rows))
     return broker
@@ -87,13 +81,9 @@ def remove_most(broker):
     broker.database.write(lambda connection: connection.execute("DELETE FROM object WHERE ROWID % 100 != 7"))
 
 
-@pytest.mark.parametrize("stored_format", [5, 6])
-def test_new_databases_have_checksums_only_in_format_6(tmp_path, stored_format):
-    built = make_container(tmp_path, "built", databases=databases(stored_format=stored_format))
-    account = make_account(tmp_path, databases=databases(accounts.KIND, stored_format))
-    for broker in (built, account, filled(tmp_path, stored_format=stored_format)):
-        assert is_protected(path_of(broker)) == (stored_format == 6)
-        assert Path(path_of(broker)).read_bytes()[20] == (8 if stored_format == 6 else 0)
+def test_new_databases_have_checksums(tmp_path):
+    for broker in (make_container(tmp_path, "built"), make_account(tmp_path), filled(tmp_path)):
+        assert is_protected(path_of(broker)) and Path(path_of(broker)).read_bytes()[20] == 8
 
 
 def test_a_flipped_bit_in_any_page_fails_the_audit_and_never_changes_a_row(tmp_path):
@@ -122,7 +112,7 @@ def test_damage_to_the_header_is_detected(tmp_path):
 
 @pytest.mark.parametrize("mask", [1, 8])
 def test_damage_to_the_reserved_bytes_of_a_plain_file_is_detected(tmp_path, mask):
-    flip(path := path_of(filled(tmp_path, 3, stored_format=5)), 20, mask)
+    flip(path := path_of(filled(tmp_path, 3, is_plain=True)), 20, mask)
     assert audit(path, "containers").damage
 
 
@@ -135,9 +125,9 @@ def test_an_open_handle_does_not_write_after_the_reserved_bytes_have_changed(tmp
         broker.database.write(lambda connection: connection.execute("UPDATE container_info SET status = ''"))
 
 
-@pytest.mark.parametrize("stored_format", [5, 6])
-def test_a_file_that_ends_within_a_page_is_damaged(tmp_path, stored_format):
-    path = path_of(filled(tmp_path, stored_format=stored_format))
+@pytest.mark.parametrize("is_plain", [True, False])
+def test_a_file_that_ends_within_a_page_is_damaged(tmp_path, is_plain):
+    path = path_of(filled(tmp_path, is_plain=is_plain))
     os.truncate(path, os.path.getsize(path) + 10)
     assert not audit(path, "containers").damage
     os.truncate(path, os.path.getsize(path) - 30)
@@ -154,14 +144,14 @@ def test_a_request_quarantines_a_database_with_a_wrong_checksum(tmp_path):
 
 
 @pytest.mark.parametrize("large_bytes", [0, live_copy.LARGE_BYTES], ids=["child process", "thread"])
-@pytest.mark.parametrize("stored_format", [5, 6])
-def test_snapshots_and_shards_have_checksums_if_their_source_has(tmp_path, monkeypatch, large_bytes, stored_format):
+@pytest.mark.parametrize("is_plain", [True, False])
+def test_snapshots_and_shards_have_checksums_if_their_source_has(tmp_path, monkeypatch, large_bytes, is_plain):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
-    path, copy, shard = path_of(filled(tmp_path, stored_format=stored_format)), f"{tmp_path}/a", f"{tmp_path}/b"
+    path, copy, shard = path_of(filled(tmp_path, is_plain=is_plain)), f"{tmp_path}/a", f"{tmp_path}/b"
     snapshot(path, copy)
     at = NOW.internal
     build_shard(copy, shard, ShardRange(".shards_AUTH_v/c-1", at, "", "", 0, 0, at, 0, 20, at, None, 0, -1))
-    assert [is_protected(each) for each in (copy, shard)] == [stored_format == 6] * 2
+    assert [is_protected(each) for each in (copy, shard)] == [not is_plain] * 2
     assert contents(shard)[0] == contents(path)[0]
 
 
@@ -194,20 +184,20 @@ def test_a_damaged_free_page_does_not_matter(tmp_path):
     assert is_protected(path)
 
 
-@pytest.mark.parametrize("stored_format", [5, 6])
-def test_a_vacuum_neither_adds_nor_removes_checksums(tmp_path, monkeypatch, stored_format):
+@pytest.mark.parametrize("is_plain", [True, False])
+def test_a_vacuum_neither_adds_nor_removes_checksums(tmp_path, monkeypatch, is_plain):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
-    broker = filled(tmp_path, 1000, stored_format)
+    broker = filled(tmp_path, 1000, is_plain)
     remove_most(broker)
     assert vacuum.vacuum(broker.database)
-    assert is_protected(path_of(broker)) == (stored_format == 6)
+    assert is_protected(path_of(broker)) == (not is_plain)
 
 
 @pytest.mark.parametrize("large_bytes", [0, live_copy.LARGE_BYTES], ids=["from a snapshot", "under the lock"])
 def test_added_checksums_cover_a_file_beyond_the_cache_and_keep_its_rowids(tmp_path, monkeypatch, large_bytes):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
     monkeypatch.setattr("objstore.db.connection.SPILL_PAGES", 10)
-    broker = filled(tmp_path, 2000, stored_format=5)
+    broker = filled(tmp_path, 2000, is_plain=True)
     broker.database.write(lambda connection: connection.execute("DELETE FROM object WHERE ROWID % 4 = 0"))
     broker.add(row("pending"))
     before = contents(path := path_of(broker))
@@ -225,7 +215,7 @@ def test_a_busy_file_gets_checksums_under_the_lock_unless_it_is_too_large(tmp_pa
 
     monkeypatch.setattr(live_copy, "LARGE_BYTES", 0)
     monkeypatch.setattr(vacuum, "snapshot", copy_and_write)
-    path = path_of(broker := filled(tmp_path, stored_format=5))
+    path = path_of(broker := filled(tmp_path, is_plain=True))
     with monkeypatch.context() as small:
         small.setattr(vacuum, "LOCKED_BYTES_MAX", 0)
         assert not vacuum.add_checksums(broker.database, path, identity_of(path))
@@ -236,22 +226,22 @@ def test_a_busy_file_gets_checksums_under_the_lock_unless_it_is_too_large(tmp_pa
 @pytest.mark.parametrize("large_bytes", [0, live_copy.LARGE_BYTES], ids=["from a snapshot", "under the lock"])
 def test_a_file_that_has_replaced_the_verified_one_gets_no_checksums(tmp_path, monkeypatch, large_bytes):
     monkeypatch.setattr(live_copy, "LARGE_BYTES", large_bytes)
-    path = path_of(broker := filled(tmp_path, 3, stored_format=5))
+    path = path_of(broker := filled(tmp_path, 3, is_plain=True))
     verified = identity_of(path)
     os.rename(shutil.copy(path, f"{path}.new"), path)
     assert not vacuum.add_checksums(broker.database, path, verified) and not has_checksums(path)
 
 
-@pytest.mark.parametrize("stored_format", [5, 6])
+@pytest.mark.parametrize("is_plain", [True, False])
 @pytest.mark.parametrize("is_merge", [False, True])
-def test_a_received_file_keeps_its_checksums_only_in_format_6(tmp_path, stored_format, is_merge):
-    snapshot(path_of(filled(tmp_path / "sender")), arrived := f"{tmp_path}/arrived")
-    receiver = make_container(tmp_path, databases=databases(stored_format=stored_format), create=is_merge)
+def test_a_received_file_neither_gains_nor_loses_checksums(tmp_path, is_plain, is_merge):
+    snapshot(path_of(filled(tmp_path / "sender", is_plain=is_plain)), arrived := f"{tmp_path}/arrived")
+    receiver = make_container(tmp_path, create=is_merge)
     if is_merge:
         assert inbound.install_merged(receiver.database, arrived, NOW.internal)
     else:
         assert inbound.install(receiver.database, arrived, None)
-    assert is_protected(path_of(receiver)) == (stored_format == 6) and receiver.info().object_count == 300
+    assert is_protected(path_of(receiver)) == (not is_plain) and receiver.info().object_count == 300
 
 
 WRITER = """

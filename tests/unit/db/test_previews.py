@@ -10,9 +10,12 @@ import pytest
 from objstore.core.entries import entry_name
 from objstore.core.listing import Selection
 from objstore.db import database as database_module
-from objstore.db.container.broker import ContainerBroker, closed_at, page_of, read_info
+from objstore.db.container.broker import closed_at, page_of, read_info
+from objstore.db.database import Database
 from objstore.db.pending import records
+from objstore.db.pending.journal import JournalAppend, RowJournal, journal_of
 from objstore.runtime import green
+from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
 from objstore.wire.container_change import confirmed
 from tests.support.databases import container_databases, make_container, row, time_of
@@ -30,13 +33,9 @@ def viewed(broker, selection=PAGE):
 
 
 def stored(broker):
-    """Returns the content of the database's directory, apart from the pending file and the lock."""
+    """Returns the content of the database's directory, apart from the lock."""
     directory = Path(broker.database.location.directory)
-    return {path.name: path.read_bytes() for path in directory.iterdir() if path.suffix not in (".pending", "")}
-
-
-def logging_broker(tmp_path, **options):
-    return ContainerBroker(make_container(tmp_path, **options).database, may_log=True)
+    return {path.name: path.read_bytes() for path in directory.iterdir() if path.suffix}
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -104,8 +103,10 @@ def test_a_view_syncs_the_rows_of_a_writer_that_may_have_been_killed(tmp_path):
     broker.add(row("own"))
     viewed(broker)
     assert len(synced) == 1
-    with open(broker.database.location.pending_path, "ab") as file:
-        file.write(records.object_record(row("unsynced")))
+    location, killed = broker.database.location, Fs()
+    killed.sync_data = lambda fd: None
+    other = RowJournal(location.device_path, location.datadir)
+    other.append(killed, [JournalAppend(location, records.object_record(row("unsynced")))])
     assert (viewed(broker)[0].info.object_count, len(synced)) == (2, 2)
 
 
@@ -123,26 +124,34 @@ STEPS = {
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_logged_steps_have_the_effect_of_committed_ones_even_if_they_are_merged_twice(tmp_path, seed):
-    rng, logged = random.Random(seed), logging_broker(tmp_path)
+def test_logged_steps_have_the_effect_of_committed_ones_even_if_they_are_merged_twice(tmp_path, monkeypatch, seed):
+    rng, logged = random.Random(seed), make_container(tmp_path)
     (tmp_path / "other").mkdir()
     committed = make_container(tmp_path / "other")
+    log = Database.log
+
+    def commit_or_log(database, change, **options):
+        if database == committed.database:
+            return database.write(lambda connection: change(connection)[0])
+        return log(database, change, **options)
+
+    monkeypatch.setattr(Database, "log", commit_or_log)
     same_id = "UPDATE container_info SET id = 'id'"
     for broker in (logged, committed):
         broker.database.write(lambda connection: connection.execute(same_id))
-    path = Path(logged.database.location.pending_path)
+    location = logged.database.location
     for position in range(14):
         step, at = STEPS[rng.choice(list(STEPS))], max(1, position + rng.randint(-3, 3))
-        before = records.read(str(path))
+        before = journal_of(location).read_unrepaired(location)
         assert step(logged, at) == step(committed, at)
         if before and not pending_size(logged) and rng.random() < 0.5:
-            path.write_bytes(before)  # The server was killed between the commit and the truncation.
+            logged.database.append([before])  # The server was killed between the commit and their removal.
         assert viewed(logged) == viewed(committed)
     assert logged.database.read(read_info) == committed.database.read(read_info)
 
 
 def test_the_deletion_of_a_container_needs_no_commit(tmp_path):
-    broker = logging_broker(tmp_path)
+    broker = make_container(tmp_path)
     before = stored(broker)
     for name in ("add", "remove", "close if empty", "delete", "confirm"):
         STEPS[name](broker, {"add": 1, "remove": 2, "close if empty": 3}.get(name, 4))
@@ -152,17 +161,15 @@ def test_the_deletion_of_a_container_needs_no_commit(tmp_path):
 
 
 def test_a_container_with_objects_stays_open(tmp_path):
-    broker = logging_broker(tmp_path)
+    broker = make_container(tmp_path)
     broker.add(row("o"))
     assert closed_at(STEPS["close if empty"](broker, 2)) == ""
     assert closed_at(STEPS["close"](broker, 3)) == time_of(3).internal
 
 
-@pytest.mark.parametrize("is_synced", [False, True], ids=["an earlier format", "container sync"])
-def test_steps_are_committed_if_another_reader_would_miss_them(tmp_path, is_synced):
-    broker = ContainerBroker(make_container(tmp_path).database, may_log=is_synced)
-    if is_synced:
-        broker.post(None, {"X-Container-Sync-Key": ["key", time_of(1).internal]}, len)
+def test_steps_are_committed_if_container_sync_would_miss_them(tmp_path):
+    broker = make_container(tmp_path)
+    broker.post(None, {"X-Container-Sync-Key": ["key", time_of(1).internal]}, len)
     for name in ("close", "delete"):
         STEPS[name](broker, 2 if name == "close" else 3)
         assert not pending_size(broker)
@@ -171,7 +178,7 @@ def test_steps_are_committed_if_another_reader_would_miss_them(tmp_path, is_sync
 
 def test_one_of_several_workers_gets_a_claim(tmp_path):
     make_container(tmp_path)
-    workers = [logging_broker(tmp_path, create=False) for _ in range(4)]
+    workers = [make_container(tmp_path, create=False) for _ in range(4)]
     for name in range(10):
         rivals = Selection(9, prefix=f"{name}/")
         tasks = [green.spawn(each.add_if_first, row(f"{name}/{at}"), rivals) for at, each in enumerate(workers)]

@@ -18,8 +18,7 @@ from objstore.db.container.broker import KIND, ContainerBroker, page_of
 from objstore.db.damage import Loss
 from objstore.db.database import Databases
 from objstore.db.location import CONTAINERS
-from objstore.db.maintenance.lowering import lower_drive
-from objstore.db.pending import journal, unmerged
+from objstore.db.pending import journal
 from objstore.db.pending.journal_file import STRIPE_BYTES
 from objstore.db.pending.records import object_record
 from objstore.db.replication.inbound import install
@@ -39,11 +38,11 @@ LATER = time_of(50)
 def broker_of(tmp_path):
     """Each call stands for another process."""
 
-    def broker_of(name="c", fs=None, power=POWER, stored_format=6):
-        opened.append(databases := Databases(KIND, LOGGER, fs or Fs(time.sleep), stored_format=stored_format))
+    def broker_of(name="c", fs=None, power=POWER):
+        opened.append(databases := Databases(KIND, LOGGER, fs or Fs(time.sleep)))
         hash_hex = SECRETS.hash_path("AUTH_v", name)
         database = databases.at(device(tmp_path), str(partition_at(hash_hex, power)), hash_hex)
-        return ContainerBroker(database, may_log=True)
+        return ContainerBroker(database)
 
     opened = []
     yield broker_of
@@ -55,7 +54,7 @@ def broker_of(tmp_path):
 def create(broker_of):
     def create(name="c", *rows, **options):
         broker = broker_of(name, **options)
-        assert ContainerTemplate().create(broker, "AUTH_v", name, NOW, 2, ITEMS, may_log=True)
+        assert ContainerTemplate().create(broker, "AUTH_v", name, NOW, 2, ITEMS, may_stay_unbuilt=True)
         if rows:
             broker.add_many([row(each, policy=2) for each in rows])
         assert len(rows) > 99 or not has_file(broker)
@@ -101,9 +100,9 @@ def test_a_short_life_takes_one_sync_for_each_step_and_no_file(create):
 def test_the_file_has_what_the_records_had(create, broker_of, need):
     before = viewed(broker := create("c", "a", "b"))
     assert (before[0].object_count, before[0].storage_policy_index, meta.parse(before[0].metadata)) == (2, 2, ITEMS)
-    need(broker_of(stored_format=4))  # Most daemons do not know the format.
+    need(broker_of())
     location = broker.database.location
-    assert page_checksums.has_checksums(location.new_path) and not unmerged.size(location)
+    assert page_checksums.has_checksums(location.new_path) and not journal.pending_bytes(location)
     assert viewed(broker) == before and second_copy.read(Fs(), location).id == broker.info().id != ""
     assert losses.inspect(broker.database) is Loss.NONE
 
@@ -145,7 +144,7 @@ def test_the_creation_stays_in_the_journal_until_the_name_of_the_file_is_durable
     with pytest.raises(PowerCut):
         broker_of(fs=Killed()).database.shared.unbuilt.build([location])
     broker_of(fs=(fs := RecordingFs())).database.flush()
-    assert ("sync directory", location.directory) in fs.events and not unmerged.size(location)
+    assert ("sync directory", location.directory) in fs.events and not journal.pending_bytes(location)
 
 
 @pytest.mark.parametrize("rival", ["row", "build"])
@@ -170,7 +169,10 @@ def test_no_second_database_can_take_its_place(create, broker_of, tmp_path):
     assert not broker_of().create("AUTH_v", "c", LATER, LATER, 0) and not has_file(broker)
     assert not broker_of(power=POWER + 9).create("AUTH_v", "c", LATER, LATER, 0)
     for power in (POWER, POWER + 9):
-        assert ContainerTemplate().create(broker_of(power=power), "AUTH_v", "c", LATER, 0, {}, may_log=True) is None
+        assert (
+            ContainerTemplate().create(broker_of(power=power), "AUTH_v", "c", LATER, 0, {}, may_stay_unbuilt=True)
+            is None
+        )
     (tmp_path / "other").mkdir()
     arrived = shutil.copy(make_container(tmp_path / "other").database.current(), tmp_path / "arrived")
     assert not install(broker_of().database, str(arrived), None)
@@ -196,14 +198,6 @@ def test_a_new_journal_keeps_it_however_old_it_is(create, monkeypatch):
     size = journal_path(broker).stat().st_size
     create("other", "x" * STRIPE_BYTES)
     assert journal_path(broker).stat().st_size > size and viewed(broker) == before and not has_file(broker)
-
-
-def test_a_lowered_server_appends_to_it_and_lowering_builds_the_rest(create, broker_of):
-    first, second = create("c", "k"), create("d", "k")
-    (lowered := broker_of(stored_format=5)).add(row("l", policy=2))
-    lower_drive(lowered.database.shared, first.database.location.device_path, POWER)
-    assert not journal_path(first).exists() and not page_checksums.has_checksums(second.database.location.new_path)
-    assert (first.info().object_count, second.info().object_count) == (2, 1)
 
 
 def test_a_full_drive_still_lists_it(create, broker_of):

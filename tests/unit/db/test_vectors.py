@@ -13,6 +13,7 @@ from objstore.db import metadata as meta
 from objstore.db.account.broker import AccountBroker
 from objstore.db.connection import chexor, connect
 from objstore.db.container.broker import ContainerBroker
+from objstore.migrate.pending_files import merge_pending_files
 from tests.support.databases import (
     SECRETS,
     VECTORS,
@@ -33,14 +34,15 @@ EVERYTHING = Selection(limit=10000)
 @pytest.fixture
 def container(tmp_path):
     databases, hash_hex = container_databases(), SECRETS.hash_path("AUTH_v", "c")
-    adopt_vector(tmp_path, databases, hash_hex)
+    adopt_vector(tmp_path, databases, hash_hex, with_pending=True)
     return ContainerBroker(databases.at(device(tmp_path), "7", hash_hex))
 
 
 @pytest.fixture
 def account(tmp_path):
     databases, hash_hex = account_databases(), SECRETS.hash_path("AUTH_v")
-    adopt_vector(tmp_path, databases, hash_hex)
+    adopt_vector(tmp_path, databases, hash_hex, with_pending=True)
+    merge_pending_files(Path(device(tmp_path)))
     return AccountBroker(databases.at(device(tmp_path), "7", hash_hex))
 
 
@@ -55,7 +57,8 @@ def test_container_metadata(container):
     assert meta.parse(container.info().metadata) == CONTAINER["metadata"]
 
 
-def test_pending_row_shows_in_count_and_listing(container):
+def test_pending_row_shows_in_count_and_listing_after_the_upgrade(container):
+    merge_pending_files(Path(container.database.location.device_path))
     info, page = container.info(), json.loads(container.listing(EVERYTHING, 0))
     assert info.object_count == CONTAINER["info"]["object_count"] + 1
     expected = sorted([*CONTAINER["listing_policy_0"], list(PENDING)])
@@ -63,7 +66,6 @@ def test_pending_row_shows_in_count_and_listing(container):
         [name, Timestamp.parse(at).isoformat, *rest] for name, at, *rest in expected
     ]
     assert info.hash == chexor(CONTAINER["replication_hash"], PENDING[0], PENDING[1])
-    assert Path(container.database.location.pending_path).stat().st_size == 0
 
 
 def test_policy_stats_of_a_container(container):

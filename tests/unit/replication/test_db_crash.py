@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from objstore.core.listing import Selection
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
 from objstore.replication.databases.removal import remove_empty
@@ -34,5 +35,6 @@ def test_rows_that_wait_beside_a_missing_database_are_not_thrown_away(tmp_path):
     broker = full(tmp_path / "sda1", "a")
     broker.add_many([row("acknowledged")])
     Path(broker.database.location.current()).unlink()
-    assert not remove_empty(broker.database)
-    assert Path(broker.database.location.pending_path).stat().st_size
+    assert remove_empty(broker.database)
+    assert broker.create("AUTH_v", "c", NOW, NOW, 0)
+    assert [each.name for each in broker.live_rows(Selection(9), 0)] == ["acknowledged"]

@@ -60,17 +60,9 @@ def test_several_rows_are_one_request():
 
 def test_a_redirect_is_followed_to_the_shard():
     redirect = Redirect(".shards_a/c-1 x", ts(5))
-    headers = container_update.redirect_headers(redirect, "o/ü", container_update.ACCEPTS_REDIRECT.get)
+    headers = container_update.redirect_headers(redirect, "o/ü")
     assert headers["location"] == "/.shards_a/c-1%20x/o/%C3%BC"
     assert container_update.redirect_of(headers) == redirect
-
-
-def test_who_reads_no_quotes_is_redirected_only_where_there_are_none():
-    asked = {"x-backend-accept-redirect": "true"}.get
-    redirect = Redirect(".shards_a/c-1", ts(5))
-    assert container_update.accepts_redirect(asked)
-    assert container_update.redirect_headers(redirect, "ü", asked) is None
-    assert container_update.redirect_headers(redirect, "o", asked) is not None
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,6 @@ from objstore.container.passes.reconcile.daemon import ContainerPolicies
 from objstore.core.names import RESERVED
 from objstore.core.snapshots import snapshots_container
 from objstore.core.uploads import hidden_container
-from objstore.core.version_names import versions_container
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object.passes.dark_data import DarkData
@@ -39,9 +38,9 @@ BY_BOTH = pytest.mark.parametrize("split", ["objstore", pytest.param("swift", ma
 
 
 @pytest.fixture
-def nodes(tmp_path, stored_format):
+def nodes(tmp_path):
     write_realms(tmp_path)
-    with StorageNodes(tmp_path, nodes=3, stored_format=stored_format) as found:
+    with StorageNodes(tmp_path, nodes=3) as found:
         yield found
 
 
@@ -241,7 +240,6 @@ def test_the_audit_of_an_account_finds_the_objects_of_shards(nodes, split):
     assert (code, found["containers"], found["objects"], found["problems"]) == (0, 1, 3, [])
 
 
-@pytest.mark.both_formats
 def test_a_bucket_with_versions_is_kept_although_its_root_still_counts_a_deleted_object(mover, nodes, sharder):
     swift = mover.s3.swift
     assert swift.put(PATH, {"X-Versions-Enabled": "true"}).status == 201
@@ -251,8 +249,7 @@ def test_a_bucket_with_versions_is_kept_although_its_root_still_counts_a_deleted
     nodes.refuses = lambda kind, node, environ: environ.get("HTTP_USER_AGENT", "").startswith("container-server")
     assert [swift.delete(f"{PATH}/{name}").status for name in "az"] == [204, 204]
     assert swift.delete(PATH).status == 409
-    container = "c" if nodes.stored_format >= 5 else versions_container("c")
-    assert len(mover.stored("c")) == 4 and {name for name, _ in mover.stored("c")} == {container}
+    assert len(mover.stored("c")) == 4 and {name for name, _ in mover.stored("c")} == {"c"}
 
 
 @pytest.mark.long

@@ -13,12 +13,11 @@ from objstore.core.names import VERSIONS_PREFIX, wsgi_of
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.daemon.sharding_reports import sharding_reports
 from objstore.storage import promises
-from objstore.wire.sharding import SHARD
 from tests.support.damaged_nodes import damage_database
 from tests.support.database_replicas import Replicas
 from tests.support.sharder import ShardWorld
 from tests.support.sharding import Sharding
-from tests.support.storage_nodes import FILES, StorageNodes, eventually
+from tests.support.storage_nodes import StorageNodes, eventually
 
 ROOT = "AUTH_a/c"
 SYSTEM = {"x-backend-allow-reserved-names": "true"}
@@ -127,16 +126,16 @@ def test_buckets_are_sharded_without_strong_consistency(tmp_path):
             bucket.world.steps.begin(stale, stale.map.listed, ["m"])
 
 
-def test_an_old_server_prevents_sharding_and_status_says_so(bucket, nodes):
+def test_status_says_why_a_split_is_refused(bucket, monkeypatch):
     bucket.put(numbered(11))
-    nodes.unknown_methods = {SHARD}
-    assert bucket.world.run()["deferred"] == 1 and not bucket.has_register()
+    with monkeypatch.context() as limited:
+        limited.setattr("objstore.container.passes.shard.planning.pieces_max", lambda shard_map: 0)
+        assert bucket.world.run()["deferred"] == 1 and not bucket.world.map(ROOT).shards
     recon = bucket.world.reports[bucket.primaries()[0]]
     assert recon["sharding_stats"] == {"attempted": 1, "success": 0, "deferred": 1, "failure": 0}
     (report,) = sharding_reports(json.loads(json.dumps(recon)), 0)
     assert sharding_problem("n1", report) is None
-    assert "a container server runs Swift" in sharding_problem("n1", report._replace(stalled_s=1000)).text
-    nodes.unknown_methods = set()
+    assert "it has reached the limit" in sharding_problem("n1", report._replace(stalled_s=1000)).text
     assert bucket.settled_sizes() == [9, 2]
     assert not sharding_reports(bucket.world.reports[bucket.primaries()[0]], 0)
 
@@ -194,17 +193,15 @@ def test_a_lost_register_is_rebuilt_from_the_root(bucket, step_count):
 
 
 @pytest.mark.long
-def test_a_change_continues_while_a_write_of_the_map_is_in_doubt_and_a_node_is_down(tmp_path):
-    with StorageNodes(tmp_path, nodes=3, engine=FILES, error_suppression_limit="1000") as nodes:
+def test_a_change_continues_while_a_write_of_the_map_is_in_doubt_and_a_node_is_down(tmp_path, monkeypatch):
+    with StorageNodes(tmp_path, nodes=3, error_suppression_limit="1000") as nodes:
         with closing(Bucket(nodes)) as bucket:
             bucket.put(numbered(4))
             bucket.world.begin(ROOT, ["o001"])
             nodes.refuses = lambda kind, node, environ: (kind, environ["REQUEST_METHOD"]) == ("object", "PUT")
             with pytest.raises(DomainError):
                 bucket.world.registers.replace(ROOT, *bucket.world.registers.read(ROOT))
-            for file in nodes.directory.glob("node*/sd*/tmp/promise-*"):
-                stamp, given_s, rest = file.read_text().split(" ", 2)
-                file.write_text(f"{stamp} {float(given_s) - promises.HELD_S} {rest}")
+            monkeypatch.setattr(promises, "HELD_S", 0.0)
             nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", 0)
             bucket.world.finish(ROOT)
             assert len(bucket.world.map(ROOT).listed) == 2

@@ -12,6 +12,7 @@ from objstore.db import on_disk
 from objstore.db.container import sync_links
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Database
+from objstore.db.pending.journal import pending_bytes
 from objstore.replication.databases.relocation import relocate
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import save
@@ -151,9 +152,9 @@ def test_a_flush_finds_the_pending_rows_and_no_temporary_file_moves_along(contai
     broker.add_many(rows("a"))
     Path(old.directory, "snapshot.tmp").touch()
     new = relocate(Database(containers.databases, old), PART_POWER + 1, NOW.seconds).location
-    assert os.path.getsize(new.pending_path) and not list(Path(new.directory).glob("*.tmp"))
+    assert pending_bytes(new) and not list(Path(new.directory).glob("*.tmp"))
     broker.database.flush()
-    assert not os.path.getsize(new.pending_path)
+    assert not pending_bytes(new)
 
 
 def test_the_link_of_a_synced_container_moves_with_it(containers):

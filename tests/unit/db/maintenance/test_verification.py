@@ -24,6 +24,7 @@ from tests.support.databases import (
     make_container,
     row,
     time_of,
+    without_checksums,
 )
 
 PASSED = {"passed": 1}
@@ -41,7 +42,8 @@ def audited(databases, tmp_path, *, has_peers=True):
 
 def filled(tmp_path):
     """Returns a bucket that was deleted and created again."""
-    broker = make_container(tmp_path)
+    with without_checksums():
+        broker = make_container(tmp_path)
     broker.delete(time_of(2))
     broker.put(time_of(3), QUOTA, lambda metadata: None, None, 0)
     broker.add_many([row(name, 7 + at, size=0x5151 + at, etag=f"etag{at}") for at, name in enumerate(NAMES)])

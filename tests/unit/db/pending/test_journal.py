@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.core.errors import DriveFull, NotFound
+from objstore.core.errors import Damaged, DriveFull, NotFound
 from objstore.core.listing import Selection
 from objstore.core.part_power import partition_at
 from objstore.db import second_copy
@@ -21,7 +21,7 @@ from objstore.db.damage import Loss
 from objstore.db.database import Databases
 from objstore.db.location import CONTAINERS
 from objstore.db.on_disk import file_signature
-from objstore.db.pending import journal, journal_file, unmerged
+from objstore.db.pending import journal, journal_file
 from objstore.db.pending.journal import JournalAppend, RowJournal
 from objstore.db.pending.journal_file import ADD, STRIPE_BYTES, Frame
 from objstore.db.replication.outbound import local_state
@@ -91,7 +91,7 @@ def test_a_truncation_is_a_loss_unless_a_whole_copy_remains():
 @pytest.fixture
 def make(tmp_path):
     def make(name, fs=None, power=2):
-        databases = shared.setdefault(fs, Databases(KIND, LOGGER, fs or Fs(time.sleep), stored_format=6))
+        databases = shared.setdefault(fs, Databases(KIND, LOGGER, fs or Fs(time.sleep)))
         hash_hex = SECRETS.hash_path("AUTH_v", name)
         broker = ContainerBroker(databases.at(device(tmp_path), str(partition_at(hash_hex, power)), hash_hex))
         broker.create("AUTH_v", name, NOW, NOW, 0)
@@ -123,7 +123,7 @@ def test_the_rows_of_many_buckets_share_one_sync_and_no_file_grows(make):
     for task in [green.spawn(broker.add, row(f"o{number}")) for number, broker in enumerate(brokers)]:
         task.join()
     assert [kind for kind, *_ in events if kind.startswith("sync")] == ["sync"]
-    assert path_of(brokers[0]).stat().st_size == size and not list(path_of(brokers[0]).parents[1].rglob("*.pending"))
+    assert path_of(brokers[0]).stat().st_size == size
     restart()
     assert [names_in(each) for each in brokers[:3]] == [["first", "o0"], ["o1"], ["o2"]]
 
@@ -135,7 +135,7 @@ def test_a_missing_database_fails_only_its_own_rows(make):
     with pytest.raises(NotFound):
         missing.add(row("o"))
     task.join()
-    assert names_in(present) == ["o"] and not unmerged.size(missing.database.location)
+    assert names_in(present) == ["o"] and not journal.pending_bytes(missing.database.location)
 
 
 def test_a_full_journal_passes_its_unmerged_rows_on_and_stays_small(make):
@@ -148,7 +148,7 @@ def test_a_full_journal_passes_its_unmerged_rows_on_and_stays_small(make):
         inodes.add(path_of(busy).read_bytes()[:8])
     restart()
     assert len(inodes) > 4 and path_of(busy).stat().st_size <= 2 * (journal.SPARE_BYTES_MAX + 3 * STRIPE_BYTES)
-    assert unmerged.size(quiet.database.location) and not unmerged.size(busy.database.location)
+    assert journal.pending_bytes(quiet.database.location) and not journal.pending_bytes(busy.database.location)
     assert names_in(quiet) == ["kept"] and busy.info().object_count == 1800
 
 
@@ -230,7 +230,7 @@ def test_damage_is_repaired_from_the_other_copy_or_marks_the_listings(make, how)
     written.add(row("o"))
     harm(path_of(written), how)
     restart()
-    assert unmerged.size(other.database.location)
+    assert journal.pending_bytes(other.database.location)
     for broker in (other, written):
         broker.database.flush()
         assert broker.database.loss() is (Loss.NONE if how == "one copy" else Loss.ROWS)
@@ -275,17 +275,7 @@ def test_rows_follow_their_database_to_another_partition(make):
     broker.add(row("o"))
     moved = relocate(broker.database, 9, time.time())
     restart()
-    assert moved.location != source and not unmerged.size(source) and names_in(ContainerBroker(moved)) == ["o"]
-
-
-def test_the_rows_of_both_formats_are_listed_after_a_change_of_the_format(make):
-    broker = make("c")
-    for number, stored_format in enumerate((5, 6, 5, 6)):
-        broker.database.shared.stored_format = stored_format
-        broker.add(row(f"o{number}"))
-    assert all(unmerged.sizes(broker.database.location))
-    assert broker.view(lambda connection, state: None, is_complete=True)[0].info.object_count == 4
-    assert len(names_in(broker)) == 4 and not unmerged.size(broker.database.location)
+    assert moved.location != source and not journal.pending_bytes(source) and names_in(ContainerBroker(moved)) == ["o"]
 
 
 def test_short_writes_lose_no_row(make, monkeypatch):
@@ -370,12 +360,25 @@ def test_the_journal_of_an_earlier_release_gets_its_witness_at_the_next_write(ma
     assert names_in(broker) == ["o"] and broker.database.loss() is Loss.NONE and witness_of(broker).exists()
 
 
-def test_a_journal_that_has_been_removed_with_the_format_is_no_loss(make):
+def test_a_journal_that_an_earlier_release_has_removed_is_no_loss(make):
     """Release 0.6 does not know the witness, but removes every file from the directory of the second copies."""
     (broker := make("c")).add(row("o"))
     broker.database.flush()
     shutil.rmtree(path_of(broker).parent)
-    second_copy.remove_all(Fs(), broker.database.location.device_path)
+    shutil.rmtree(witness_of(broker).parent)
     restart()
     broker.add(row("p"))
     assert names_in(broker) == ["o", "p"] and broker.database.loss() is Loss.NONE
+
+
+def test_without_space_for_the_marker_the_records_stay_and_no_listing_has_a_gap(make):
+    class Full(Fs):
+        def create_file(self, path, data, mode=0o644):
+            raise OSError(errno.ENOSPC, "No space left on device")
+
+    (broker := make("c", Full())).database.append([journal.LOST])
+    with pytest.raises(DriveFull):
+        broker.database.flush()
+    with pytest.raises(Damaged):
+        names_in(broker)
+    assert journal.pending_bytes(broker.database.location) == len(journal.LOST)
