@@ -1,9 +1,9 @@
-"""Finds the buckets of all accounts that keep versions in the native format (core/entries.py).
+"""Finds the buckets of all accounts that keep versions or uploads as entries (core/entries.py).
 
 No list of accounts exists, so the container servers are asked for all their databases, as in `objstore check`.
 """
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from typing import NamedTuple
 
@@ -14,9 +14,8 @@ from objstore.config.cluster import Cluster
 from objstore.consistency.quorum import majority
 from objstore.core.account_names import short_account
 from objstore.core.bucket_move import MOVE_HEADER, parse_move
-from objstore.core.entries import ENTRIES_FORMAT, HAS_ENTRIES, may_have_entries
+from objstore.core.entries import HAS_ENTRIES, may_have_entries
 from objstore.core.errors import DomainError
-from objstore.core.format_conversion import SWIFT, running_conversion
 from objstore.core.info import ContainerInfo
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
@@ -28,12 +27,12 @@ _NAMED_AT_MOST = 10
 _MOVE = MOVE_HEADER.lower()
 
 
-class NativeBucketsRemain(DomainError):
-    """Some native buckets would not tolerate a change, or the buckets cannot be examined."""
+class ConsistencyNeeded(DomainError):
+    """Some buckets would not tolerate a change, or the buckets cannot be examined."""
 
 
 class NativeBucket(NamedTuple):
-    """A bucket that has entries, or is being converted in either direction."""
+    """A bucket that has entries."""
 
     account: str
     name: str
@@ -43,54 +42,32 @@ class NativeBucket(NamedTuple):
         return text if text.isprintable() else repr(text)
 
 
-def native_buckets(
-    cluster: Cluster,
-    policies: Collection[int] | None = None,
-    *,
-    has_had_entries: bool = False,
-    where: Callable[[ListingState], bool] = lambda _: True,
-) -> list[NativeBucket]:
-    """Returns the native buckets that are in some policies, or are being moved to or from them. None means all.
+def native_buckets(cluster: Cluster, *, where: Callable[[ListingState], bool] = lambda _: True) -> list[NativeBucket]:
+    """Returns the buckets that have entries and meet a further condition.
 
-    where: A further condition for the buckets.
-
-    Raises RingFileError, and NativeBucketsRemain if the drives that do not respond could hide one. Those drives are
-    ignored while the cluster has an earlier stored_format, as with servers of release 0.4, unless `has_had_entries`.
+    Raises RingFileError, and ConsistencyNeeded if the drives that do not respond could hide one.
     """
-    must_be_complete = has_had_entries or cluster.stored_format >= ENTRIES_FORMAT
 
     def search() -> list[ListingState]:
         with calling_as(identity_of(cluster)):
             drives = ClusterDrives(cluster, {}, {})
             with closing(drives.client):
                 found = list(filter(where, _native_listings(drives)))
-        if must_be_complete and _lacks_majority(drives):
+        if _lacks_majority(drives):
             label, reason = min(drives.silent.items())
-            raise NativeBucketsRemain(
-                f"cannot determine which buckets have the native format of versions, because too few drives respond "
+            raise ConsistencyNeeded(
+                f"cannot determine which buckets need strong consistency, because too few drives respond "
                 f"({label}: {reason}); start or repair them, and repeat the command"
             )
         return found
 
-    chosen = (each for each in green.in_hub(search) if policies is None or {*each.policies} & {*policies})
-    return [NativeBucket(*each.path.split("/", 1)) for each in chosen]
+    return [NativeBucket(*each.path.split("/", 1)) for each in green.in_hub(search)]
 
 
 def needs_strong_consistency(listing: ListingState) -> bool:
     """Returns whether a bucket has object lock or snapshots, or is being moved."""
     info = ContainerInfo(HTTPStatus.OK, sysmeta=listing.sysmeta, move=parse_move(listing.metadata.get(_MOVE)))
     return info.has_object_lock or info.has_snapshots or info.is_moving
-
-
-def refuse_native(buckets: Sequence[NativeBucket], change: str) -> None:
-    """Raises NativeBucketsRemain, with the names and the next step, unless there are no buckets."""
-    if not buckets:
-        return
-    command = f"objstore bucket convert BUCKET --account ACCOUNT --to {SWIFT}"
-    raise NativeBucketsRemain(
-        f"{change} is not possible while buckets have the native format of versions: "
-        f"{listed(buckets)}; convert each of them first with: {command}"
-    )
 
 
 def listed(buckets: Sequence[NativeBucket]) -> str:
@@ -119,7 +96,7 @@ def _native_listings(drives: ClusterDrives) -> Iterator[ListingState]:
 def _is_native(listing: ListingState) -> bool:
     account, _, name = listing.path.partition("/")
     is_bucket = listing.is_live and may_have_entries(account, name)
-    return is_bucket and (HAS_ENTRIES in listing.sysmeta or running_conversion(listing.sysmeta) is not None)
+    return is_bucket and HAS_ENTRIES in listing.sysmeta
 
 
 def _lacks_majority(drives: ClusterDrives) -> bool:

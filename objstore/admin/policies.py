@@ -167,7 +167,7 @@ class PolicyAdmin:
             assert each.prepare is not None, "an addition"
             each.prepare()
         on_step("creating the ring")
-        wanted, client = wanted._replace(engine=policy.engine), self._rings.client
+        client = self._rings.client
         if client is None:
             index = create_policy(
                 self.directory.etc, RingCoordinator(self.directory.etc), wanted, Fs(), _additions(own)

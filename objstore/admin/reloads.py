@@ -9,7 +9,7 @@ from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S, AgentRpc, peer_of
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.local.engine_state import EngineChangeRefused, EngineState, read_state, state_of
+from objstore.cluster.local.process_state import ProcessState, ReloadRefused, read_state, state_of
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.config.errors import ConfigError
@@ -22,14 +22,14 @@ THIS_MACHINE = "this machine"
 POLL_S = 0.25
 RELOAD_S = 120.0
 """The time within which a node must have replaced its processes. The supervisor lets the old ones work for 30 s."""
-ENGINES_PATH = "/v1/engines"
+_PATH = "/v1/processes"
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterEngines:
+class ClusterProcesses:
     """The state of each machine that has responded, and the problem with each of the others, by name."""
 
-    states: dict[str, EngineState] = field(default_factory=dict)
+    states: dict[str, ProcessState] = field(default_factory=dict)
     problems: dict[str, str] = field(default_factory=dict)
 
     @property
@@ -41,7 +41,7 @@ class ClusterEngines:
 class MachineRequest(NamedTuple):
     """An operation that returns a machine's state: as a call for this machine, and as a request to another's agent."""
 
-    here: Callable[[], EngineState]
+    here: Callable[[], ProcessState]
     method: str
     path: str
     body: bytes = b""
@@ -53,9 +53,9 @@ class ClusterMachines:
     def __init__(self, directory: ClusterDirectory) -> None:
         self._directory = directory
 
-    def read(self) -> ClusterEngines:
+    def read(self) -> ClusterProcesses:
         """Returns the state of every machine, beginning with this one."""
-        return self.send(lambda _: MachineRequest(partial(read_state, self._directory), "GET", ENGINES_PATH))
+        return self.send(lambda _: MachineRequest(partial(read_state, self._directory), "GET", _PATH))
 
     def reload(self, request_for: Callable[[str], MachineRequest | None]) -> None:
         """Sends requests that begin a reload, and waits until those machines have none of their previous processes."""
@@ -63,7 +63,7 @@ class ClusterMachines:
         refuse(before.problems)
         self.settled(before.states)
 
-    def settled(self, before: Mapping[str, EngineState] | None = None) -> ClusterEngines:
+    def settled(self, before: Mapping[str, ProcessState] | None = None) -> ClusterProcesses:
         """Waits until all processes are ready, and those of `before` have ended. Refuses a stopped node at once."""
         for _ in polls(RELOAD_S, POLL_S):
             found = self.read()
@@ -77,7 +77,7 @@ class ClusterMachines:
         refuse(waiting)
         return found
 
-    def send(self, request_for: Callable[[str], MachineRequest | None]) -> ClusterEngines:
+    def send(self, request_for: Callable[[str], MachineRequest | None]) -> ClusterProcesses:
         """Sends each current member the request for its name, unless that is None. The requests run at once."""
         calls = {
             name: partial(_outcome, call, request)
@@ -85,7 +85,7 @@ class ClusterMachines:
             if (request := request_for(name)) is not None
         }
         results = call_with_timeout(calls, REQUEST_TIMEOUT_S + 1)
-        found = ClusterEngines()
+        found = ClusterProcesses()
         for name in calls:
             result = results.get(name, "no response")
             if isinstance(result, str):
@@ -94,7 +94,7 @@ class ClusterMachines:
                 found.states[name] = result
         return found
 
-    def _machines(self) -> dict[str, Callable[[MachineRequest], EngineState]]:
+    def _machines(self) -> dict[str, Callable[[MachineRequest], ProcessState]]:
         if not is_multi_node(self._directory):
             return {THIS_MACHINE: _call_here}
         membership, _ = own_membership(self._directory.etc, Fs())
@@ -105,22 +105,22 @@ class ClusterMachines:
 
 
 def refuse(problems: Mapping[str, str]) -> None:
-    """Raises EngineChangeRefused if any machine has a problem."""
+    """Raises ReloadRefused if any machine has a problem."""
     if problems:
         listed = "; ".join(f"{name}: {problem}" for name, problem in problems.items())
-        raise EngineChangeRefused(f"{listed}; then repeat this command")
+        raise ReloadRefused(f"{listed}; then repeat this command")
 
 
-def _outcome(call: Callable[[MachineRequest], EngineState], request: MachineRequest) -> EngineState | str:
+def _outcome(call: Callable[[MachineRequest], ProcessState], request: MachineRequest) -> ProcessState | str:
     try:
         return call(request)
     except (DomainError, ConfigError, OSError) as error:
         return str(error)
 
 
-def _call_here(request: MachineRequest) -> EngineState:
+def _call_here(request: MachineRequest) -> ProcessState:
     return request.here()
 
 
-def _call_agent(rpc: AgentRpc, node: ClusterMember, request: MachineRequest) -> EngineState:
+def _call_agent(rpc: AgentRpc, node: ClusterMember, request: MachineRequest) -> ProcessState:
     return state_of(rpc.body_of(peer_of(node), request.method, request.path, request.body, timeout_s=REQUEST_TIMEOUT_S))

@@ -4,7 +4,6 @@ The change begins only if every node responds. If it is interrupted, the cluster
 command completes it. core/traffic.py explains the modes.
 """
 
-import ipaddress
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -22,12 +21,12 @@ from objstore.cluster.local.traffic_settings import (
     networks_text,
     read_settings,
     settings_of,
-    write_settings,
+    write_mode,
 )
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, ClusterKeyStore, new_key
 from objstore.core.errors import DomainError
-from objstore.core.traffic import HostNetwork, TrafficMode
+from objstore.core.traffic import TrafficMode
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
@@ -48,18 +47,17 @@ class TrafficChangeRefused(DomainError):
 @dataclass(frozen=True, slots=True)
 class TrafficStage:
     nodes: tuple[str, ...]
-    settings: TrafficSettings
+    mode: TrafficMode
 
 
-def stages(current: Mapping[str, TrafficSettings], target: TrafficSettings) -> list[TrafficStage]:
+def stages(current: Mapping[str, TrafficSettings], target: TrafficMode) -> list[TrafficStage]:
     """Returns the stages that lead to the target. Each must be complete on all of its nodes before the next begins."""
 
     def conflicts(mode: TrafficMode) -> bool:
-        return TrafficMode.OPEN in (mode, target.mode) and (mode.requires_key or target.mode.requires_key)
+        return TrafficMode.OPEN in (mode, target) and (mode.requires_key or target.requires_key)
 
     first = tuple(name for name, own in current.items() if conflicts(own.mode))
-    exempt = tuple(dict.fromkeys([*target.exempt, *(host for own in current.values() for host in own.exempt)]))
-    between = [TrafficStage(first, TrafficSettings(TrafficMode.OPTIONAL, exempt))] if first else []
+    between = [TrafficStage(first, TrafficMode.OPTIONAL)] if first else []
     return [*between, TrafficStage(tuple(current), target)]
 
 
@@ -82,44 +80,36 @@ class TrafficAdmin:
         """Returns the settings of every node, beginning with this one."""
         return {self._own_name: read_settings(self._directory), **self._on_others(list(self._others), self._read_other)}
 
-    def foreign_hosts(self) -> tuple[HostNetwork, ...]:
-        """Returns the hosts of the foreign nodes, which are in the rings but belong to no member."""
-        members = [(node.ip, port) for node in self._others.values() for port in node.ports.values()]
-        hosts = foreign_hosts(
-            self._directory.etc, [*members, *(each.address for each in scan_servers(self._directory))]
-        )
-        try:
-            return tuple(ipaddress.ip_network(host) for host in sorted(hosts))
-        except ValueError as error:
-            raise TrafficChangeRefused(
-                f"a node that is no member must have an IP address in the rings to be exempt: {error}"
-            ) from None
-
-    def check(self, current: NodeSettings, target: TrafficSettings, *, are_guests_ready: bool) -> None:
+    def check(self, current: NodeSettings, target: TrafficMode, *, are_guests_ready: bool) -> None:
         """Raises TrafficChangeRefused if the target would cut off a host that can connect now."""
-        if not target.mode.requires_key:
+        admitting = [own for own in current.values() if not own.mode.requires_key]
+        if are_guests_ready or not (target.requires_key and admitting):
             return
-        admitted = [host for own in current.values() if not own.mode.requires_key for host in own.guests]
-        guests = tuple(dict.fromkeys(host for host in admitted if not _is_within(host, target.exempt)))
-        if guests and not are_guests_ready:
+        guests = networks_text(tuple(host for own in admitting for host in own.guests)).split()
+        if hosts := " ".join(dict.fromkeys([*guests, *self._non_members()])):
             raise TrafficChangeRefused(
-                f"the storage servers admit hosts that are no members: {networks_text(guests)}; name those that run "
-                "Swift with --exempt; on the others, copy cluster.key and run: objstore traffic --conf /etc/swift "
-                "optional; then repeat this command with --yes"
+                f"the storage servers admit hosts that are no members: {hosts}; on each, copy "
+                "cluster.key and run: objstore traffic --conf /etc/swift optional; then repeat this command with --yes"
             )
 
-    def change(self, current: NodeSettings, target: TrafficSettings, report: Callable[[TrafficStage], None]) -> None:
+    def change(self, current: NodeSettings, target: TrafficMode, report: Callable[[TrafficStage], None]) -> None:
         """Brings every node to the target, and reports each stage when it is complete."""
-        if target.mode is not TrafficMode.OPEN and not is_multi_node(self._directory):
+        if target is not TrafficMode.OPEN and not is_multi_node(self._directory):
             self._create_key()
         for number, stage in enumerate(stages(current, target)):
             if number:
                 time.sleep(STAGE_PAUSE_S)
             if self._own_name in stage.nodes:
-                write_settings(self._directory.etc, stage.settings, Fs())
+                write_mode(self._directory.etc, stage.mode, Fs())
             others = [name for name in stage.nodes if name != self._own_name]
-            self._on_others(others, partial(self._write_other, stage.settings))
+            self._on_others(others, partial(self._write_other, TrafficSettings(stage.mode)))
             report(stage)
+
+    def _non_members(self) -> list[str]:
+        """Returns the hosts that are in the rings but belong to no member, so that no agent changes their mode."""
+        members = [(node.ip, port) for node in self._others.values() for port in node.ports.values()]
+        own = [each.address for each in scan_servers(self._directory)]
+        return sorted(foreign_hosts(self._directory.etc, [*members, *own]))
 
     def _create_key(self) -> None:
         """Creates the key that a single-machine cluster of an earlier release lacks."""
@@ -152,7 +142,3 @@ class TrafficAdmin:
                 "objstore node remove --cluster DIR NODE --lost"
             )
         return {name: results[name] for name in names}
-
-
-def _is_within(host: HostNetwork, networks: Sequence[HostNetwork]) -> bool:
-    return any(host[0] in network and host[-1] in network for network in networks)

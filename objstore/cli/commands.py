@@ -75,9 +75,6 @@ GROUPS = {
         ),
         _client("bucket events", "objects.bucket_events", "show, set and remove the notification rules of a bucket"),
         _client("bucket move", "objects.bucket_move", "move a bucket to another storage policy while clients use it"),
-        _client(
-            "bucket convert", "objects.bucket_convert", "convert a bucket's versions to the native format, or back"
-        ),
         _client("versions", "objects.versions", "list the versions of an object, or restore one"),
         _client("trash", "objects.trash", "list, restore or purge deleted and overwritten objects"),
         _client(
@@ -131,9 +128,6 @@ GROUPS = {
         Command(
             "policy", "cluster.policy", "list, recommend and add storage policies, with replicas or erasure coding"
         ),
-        Command(
-            "engine", "cluster.engine", "show the storage engine of each policy, or convert the cluster to another"
-        ),
         Command("confirm-time", "cluster.confirm_time", "accept a clock that has jumped, so that expiry resumes"),
         Command("traffic", "cluster.traffic", "show or change the authentication and encryption between servers"),
     ),
@@ -149,7 +143,7 @@ GROUPS = {
 """The commands by task, in the order in which they are shown."""
 BY_NAME = {command.name: command for commands in GROUPS.values() for command in commands}
 CHANGING = (
-    "config", "confirm-time", "drive", "engine", "limit", "node", "node address", "policy", "recovery-key", "ring",
+    "config", "confirm-time", "drive", "limit", "node", "node address", "policy", "recovery-key", "ring",
     "site", "traffic", "user",
 )  # fmt: skip
 """The commands that may change the files in DIR/etc (changing.py)."""

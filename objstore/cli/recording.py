@@ -26,7 +26,7 @@ from objstore.runtime.process.current import acting_as
 
 _SHOWN_ARGUMENTS = frozenset(
     """
-    account backlog_limit bucket by client drive drives engine exempt expires groups min_part_hours mode name no_exempt
+    account backlog_limit bucket by client drive drives expires groups min_part_hours mode name
     node path policy read replicas status user weight when_full write zone
     """.split()
 )

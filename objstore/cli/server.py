@@ -19,8 +19,8 @@ from objstore.cluster.local.servers import ServerFile, read_server
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.server import ROLE_PORTS
-from objstore.core.upgrade_steps import ALL_STEPS
-from objstore.migrate.machine import Machine, refuse_old_drives
+from objstore.core.upgrade_steps import REQUIRED_STEPS
+from objstore.migrate.machine import Machine, refuse_exemptions, refuse_old_drives
 from objstore.node.assembly import complete_pipeline
 from objstore.node.serve import open_log, programs, tls_context
 from objstore.runtime.process import current
@@ -97,11 +97,12 @@ def _checked(path: Path, role: str) -> ServerFile:
     if role == "proxy-server":
         complete_pipeline(server.ini)
         lines = [*erasure_problems(cluster), *ring_problems(cluster, [])]
-        if frozenset() < cluster.upgrade_steps < ALL_STEPS:
+        if cluster.upgrade_steps and not cluster.upgrade_steps >= REQUIRED_STEPS:
             lines.append(f"the upgrade has not ended; continue it with: {Machine.at(server.swift_dir).command}")
         if lines:
             raise CannotStart(lines)
     else:
         refuse_old_drives(server)
+    refuse_exemptions(server.swift_dir)
     tls_context(server)
     return server

@@ -14,7 +14,6 @@ from objstore.client.errors import ClientError, RequestRefused, Stopped
 from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
 from objstore.client.login import ApiResponse
 from objstore.client.session import Headers, Session
-from objstore.core.format_conversion import CONVERT, STATE
 from objstore.core.names import quoted
 from objstore.core.undo import AT, NEXT_MARKER, SHOWN_AT
 from objstore.http.status import HTTPStatus, is_success
@@ -164,11 +163,6 @@ class Account:
         query, also = {"bucket-move": policy, "limit": "1"}, (HTTPStatus.CONFLICT,)
         response = self.session.request("POST" if starts else "GET", f"/{container}", query=query, also=also)
         return _object(response, "this cluster cannot move buckets")
-
-    def convert_versions(self, container: str, wanted: str = "") -> Mapping[str, Any]:
-        """Converts some keys to a format of versions, if one is given. Returns the state (doc/formats/entries.md)."""
-        response = self.session.request("POST", f"/{container}", query={CONVERT: wanted or STATE})
-        return _object(response, "this cluster has only one format of versions")
 
     def is_public_bucket(self, container: str) -> bool:
         """Returns whether `objstore bucket` has made a container's objects public, as far as this user can tell."""

@@ -75,14 +75,6 @@ class IniEditor:
         is_apart = not end or self._lines[end - 1].kind is LineKind.EMPTY
         self._lines[end:end] = _lines(f"[{section}]" if is_apart else f"\n[{section}]")
 
-    def remove_section_if_empty(self, section: str) -> None:
-        """Removes a section that has neither keys nor comments."""
-        if all(line.kind in (LineKind.HEADER, LineKind.EMPTY) for line in self._lines if line.section == section):
-            was_last = self.sections[-1:] == [section]
-            self._lines = [line for line in self._lines if line.section != section]
-            if was_last and self._lines and self._lines[-1].kind is LineKind.EMPTY:
-                self._lines.pop()
-
     def has_comment(self, section: str, comment: str) -> bool:
         return ParsedLine(LineKind.COMMENT, comment, section) in self._lines
 

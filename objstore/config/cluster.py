@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import IniFile, read_ini
-from objstore.config.server import networks
 from objstore.config.settings import (
     SettingProblem,
     Settings,
@@ -34,44 +33,34 @@ from objstore.core.policy import (
     CLASS_NAME,
     EC_TYPES,
     ERASURE_CODING,
-    FILE_ENGINE,
     FRAGMENTS_MAX,
     LEGACY_INDEX,
     LEGACY_NAME,
     MEMORY_ENGINE,
-    OFFERED_ENGINES,
     PACKED_ENGINE,
     POLICY_NAME,
     REPLICATION,
     SEGMENT_SIZE,
-    UNPACKING_ENGINE,
     ErasureScheme,
     Policies,
     Policy,
 )
-from objstore.core.stored_formats import LATEST_FORMAT
-from objstore.core.traffic import HostNetwork, TrafficMode
-from objstore.core.upgrade_steps import UpgradeStep
+from objstore.core.traffic import TrafficMode
+from objstore.core.upgrade_steps import RETIRED_KEYS, UpgradeStep
 
 FILE_NAME = "swift.conf"
 HASH_SECTION = "swift-hash"
 LIMITS_SECTION = "swift-constraints"
 OWN_SECTION = "objstore"
 TRAFFIC_KEY = "cluster_traffic"
-EXEMPT_KEY = "unauthenticated_hosts"
 STEPS_KEY = "upgrade_steps"
 POLICY_SECTION = re.compile(r"storage-policy:(?P<index>\d+)")
 ENGINE_KEY = "diskfile_module"
-CONVERT_KEY = "convert_to"
-ENGINE_MODULES = {FILE_ENGINE: "", PACKED_ENGINE: "egg:objstore#packed", UNPACKING_ENGINE: "egg:objstore#unpacking"}
-"""The value of ENGINE_KEY that commands write for each engine."""
-_ENGINES = {
-    **{module: engine for engine, module in ENGINE_MODULES.items()},
-    "egg:swift#replication.fs": FILE_ENGINE,
-    "egg:objstore#replication.fs": FILE_ENGINE,
-    # This engine loses every object when its process ends, so no message or sample offers it to operators.
-    "egg:objstore#testing.memory": MEMORY_ENGINE,
-}
+PACKED_MODULE = "egg:objstore#packed"
+_MEMORY_MODULE = "egg:objstore#testing.memory"
+"""This engine loses every object when its process ends, so no message or sample offers it to operators."""
+_MODULES = ("", "egg:swift#replication.fs", "egg:objstore#replication.fs", "egg:objstore#unpacking", PACKED_MODULE)
+"""The values of ENGINE_KEY that mean the packed engine."""
 _DEFAULT_LIMITS = Limits()
 _REQUIRED_EC_KEYS = ("ec_type", "ec_num_data_fragments", "ec_num_parity_fragments")
 _SEGMENT_SIZE_MAX = 64 * 1024 * 1024
@@ -111,12 +100,10 @@ class Cluster:
     limits: Limits
     is_strong: bool = False
     traffic: TrafficMode = TrafficMode.OPEN
-    unauthenticated_hosts: tuple[HostNetwork, ...] = ()
     recording: RecordingSettings = RecordingSettings()
     usage_names_max: int = 0
     """0 if usage is not counted."""
     prefers_repair: bool = False
-    stored_format: int = LATEST_FORMAT
     minio: MinioSwitches = MinioSwitches()
     upgrade_steps: frozenset[UpgradeStep] = frozenset()
 
@@ -155,22 +142,6 @@ class OwnSettings(Settings):
         "With authenticated, both sides of a connection to a storage server prove the key in cluster.key, and with "
         "encrypted they also use TLS. With open, servers admit callers by address. optional works with each of "
         "the others, and is the step between them. Change it with `objstore traffic`.",
-    )
-    unauthenticated_hosts: tuple[HostNetwork, ...] = setting(
-        "",
-        networks,
-        "The addresses or networks of hosts that cannot prove the cluster key, such as Swift's nodes and proxies. "
-        "They are admitted by address, and traffic with them is not encrypted.",
-    )
-    stored_format: int = setting(
-        "4",
-        number(4, LATEST_FORMAT),
-        "The newest format in which servers store data. With 5, buckets on packed policies keep their versions in the "
-        "native format, which Swift cannot read. With 6, databases also have checksums and a second "
-        "copy of their settings, which Swift cannot maintain. A new cluster with a packed policy has "
-        "6. Change it with `objstore config set`, which checks all nodes and buckets, and undoes format 6 if you "
-        "lower it.",
-        advanced=True,
     )
     upgrade_steps: frozenset[UpgradeStep] = setting(
         "",
@@ -252,13 +223,8 @@ class PolicySettings(Settings):
     diskfile_module: str = setting(
         "",
         text,
-        "The storage engine: empty for Swift's layout, or egg:objstore#packed, which stores small objects in large "
-        "files. egg:objstore#unpacking is the step between them. Change it with `objstore engine`.",
-    )
-    convert_to: str = setting(
-        "",
-        dataclasses.replace(choice("", *OFFERED_ENGINES), expected="packed, files or nothing"),
-        "The target of an unfinished conversion. `objstore engine` sets and removes it.",
+        "Accepted for the sake of Swift's files. With egg:swift#replication.fs, egg:objstore#packed or nothing, the "
+        "servers use the packed engine.",
         advanced=True,
     )
     ec_type: str = setting(
@@ -323,10 +289,12 @@ def load_cluster(swift_dir: Path) -> Cluster:
     ini = read_ini(path, encoding="latin-1")
     problems: list[ConfigProblem] = []
     secrets = _secrets(ini, problems)
-    policies = _policies(ini, problems)
+    has_cleanup = UpgradeStep.CLEANUP in names.parse(_pairs(ini, OWN_SECTION).get(STEPS_KEY, ""))
+    ignored = frozenset() if has_cleanup else RETIRED_KEYS
+    policies = _policies(ini, ignored, problems)
     limits, invalid = LimitSettings.from_pairs(_pairs(ini, LIMITS_SECTION))
     problems += with_location(invalid, str(path), LIMITS_SECTION)
-    own, invalid = OwnSettings.from_pairs(_pairs(ini, OWN_SECTION))
+    own, invalid = OwnSettings.from_pairs(_pairs(ini, OWN_SECTION), ignore=ignored)
     problems += with_location(invalid, str(path), OWN_SECTION)
     if problems or secrets is None or policies is None:
         raise ConfigError(problems)
@@ -338,8 +306,7 @@ def load_cluster(swift_dir: Path) -> Cluster:
         own.audit_target,
         own.bucket_log_interval,
     )
-    hosts, usage_names_max = own.unauthenticated_hosts, own.usage_names_max if own.usage else 0
-    rest = traffic, hosts, recording, usage_names_max, own.prefer == "repair", LATEST_FORMAT
+    rest = traffic, recording, own.usage_names_max if own.usage else 0, own.prefer == "repair"
     minio = MinioSwitches(own.minio_grants, own.drop_leading_slash)
     return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, *rest, minio, own.upgrade_steps)
 
@@ -369,13 +336,13 @@ def _secrets(ini: IniFile, problems: list[ConfigProblem]) -> HashSecrets | None:
         return None
 
 
-def _policies(ini: IniFile, problems: list[ConfigProblem]) -> Policies | None:
+def _policies(ini: IniFile, ignored: frozenset[str], problems: list[ConfigProblem]) -> Policies | None:
     before = len(problems)
     policies = []
     for section in ini.sections:
         if not section.startswith("storage-policy"):
             continue
-        found = _policy(ini, section, problems)
+        found = _policy(ini, section, ignored, problems)
         if found is not None:
             policies.append(found)
     if len(problems) > before:
@@ -387,17 +354,17 @@ def _policies(ini: IniFile, problems: list[ConfigProblem]) -> Policies | None:
         return None
 
 
-def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy | None:
+def _policy(ini: IniFile, section: str, ignored: frozenset[str], problems: list[ConfigProblem]) -> Policy | None:
     match = POLICY_SECTION.fullmatch(section)
     if match is None:
         problems.append(ConfigProblem(str(ini.path), section, "", "", "[storage-policy:N], where N is a whole number"))
         return None
     pairs = _pairs(ini, section)
-    settings, invalid = PolicySettings.from_pairs(pairs)
+    settings, invalid = PolicySettings.from_pairs(pairs, ignore=ignored)
     problems += with_location(invalid, str(ini.path), section)
     index = int(match["index"])
     problems += [ConfigProblem(str(ini.path), section, *problem) for problem in _name_problems(settings, index)]
-    engine = MEMORY_ENGINE if _ENGINES.get(settings.diskfile_module) == MEMORY_ENGINE else PACKED_ENGINE
+    engine = MEMORY_ENGINE if settings.diskfile_module == _MEMORY_MODULE else PACKED_ENGINE
     scheme, wrong = (None, []) if invalid else _scheme(settings, pairs)
     problems += with_location(wrong, str(ini.path), section)
     return Policy(
@@ -408,7 +375,6 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
         settings.deprecated,
         settings.policy_type,
         engine,
-        "",
         scheme,
         settings.storage_classes,
     )
@@ -448,7 +414,7 @@ def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str,
     for name in settings.storage_classes:
         if not CLASS_NAME.fullmatch(name):
             invalid.append(("storage_classes", name, "up to 64 capital letters, digits, _ and -, but not STANDARD"))
-    if settings.diskfile_module not in _ENGINES:
+    if settings.diskfile_module not in (*_MODULES, _MEMORY_MODULE):
         invalid.append(
             (
                 "diskfile_module",

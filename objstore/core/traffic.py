@@ -31,28 +31,15 @@ class TrafficPolicy:
     """The rules of one node at one moment.
 
     keys: The cluster keys that the node accepts, newest first. There are two during a rotation.
-    exempt: The hosts that need not prove the key in any mode, such as Swift's nodes.
     """
 
     mode: TrafficMode = TrafficMode.OPEN
     keys: tuple[bytes, ...] = field(default=(), repr=False)
-    exempt: tuple[HostNetwork, ...] = ()
 
     @property
     def encrypts(self) -> bool:
         return self.mode is TrafficMode.ENCRYPTED
 
-    def is_exempt(self, host: str) -> bool:
-        """Returns whether an IP address is among the exempt hosts. A host name never is."""
-        if not self.exempt:
-            return False
-        try:
-            address = ipaddress.ip_address(host.partition("%")[0])
-        except ValueError:
-            return False
-        plain = getattr(address, "ipv4_mapped", None) or address
-        return any(plain in network for network in self.exempt)
-
     def requires_proof(self, host: str) -> bool:
         """Returns whether the other side of a connection with this host must prove the key."""
-        return self.mode.requires_key and not self.is_exempt(host)
+        return self.mode.requires_key

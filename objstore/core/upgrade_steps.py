@@ -9,6 +9,7 @@ from enum import StrEnum
 
 class UpgradeStep(StrEnum):
     SETTINGS = "settings"
+    CLEANUP = "cleanup"
     TUNING = "tuning"
     DRIVES = "drives"
     REPLICAS = "replicas"
@@ -23,3 +24,9 @@ ALL_STEPS = frozenset(UpgradeStep)
 CLUSTER_STEPS = frozenset({UpgradeStep.REPLICAS, UpgradeStep.ROWS, UpgradeStep.VERSIONS, UpgradeStep.UPLOADS})
 """These need all storage servers. Every machine takes the first, and one takes the others for the whole cluster."""
 MACHINE_STEPS = ALL_STEPS - CLUSTER_STEPS
+REQUIRED_STEPS = ALL_STEPS - {UpgradeStep.CLEANUP}
+"""The steps without which a store must not serve. CLEANUP changes nothing that the servers read."""
+
+FORMAT_KEY, EXEMPT_KEY, CONVERT_KEY = "stored_format", "unauthenticated_hosts", "convert_to"
+RETIRED_KEYS = frozenset({FORMAT_KEY, EXEMPT_KEY, CONVERT_KEY})
+"""The keys that CLEANUP removes from swift.conf. Until then, only migrate/old_settings.py reads them."""

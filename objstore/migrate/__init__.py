@@ -1,6 +1,7 @@
 """The upgrade, which brings a store of any earlier release or of Swift to the present format.
 
     machine      the files and the drives of one machine
+    old_settings the lines of swift.conf that only earlier releases have
     survey       what the drives hold, and how long its conversion takes
     checks       the reasons to refuse before the first change
     members      the consent of a cluster's members

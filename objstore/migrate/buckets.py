@@ -7,7 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, ClusterDrives, RingDrive
+from objstore.admin.check.drives import CONTAINER_RING, ClusterDrives, RingDrive
 from objstore.admin.check.listings import ListingReader, ListingState
 from objstore.admin.check.options import CheckOptions
 from objstore.admin.check.run import STEPS, CheckProgress, run_check
@@ -17,7 +17,6 @@ from objstore.cluster.local.upgrade_record import KeptBucket
 from objstore.config.inifile import IniFile
 from objstore.core.entries import may_have_entries
 from objstore.core.errors import DomainError
-from objstore.core.stored_formats import LATEST_FORMAT
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.wsgi.environ import WSGIApp
 from objstore.migrate.kept_keys import KeptKey
@@ -67,15 +66,12 @@ def converting_proxy(machine: Machine) -> Iterator[WSGIApp]:
 
 
 def silent_drives(machine: Machine, ignored: Collection[str]) -> dict[str, str]:
-    """Returns the drives whose servers do not respond in the present format, by name, with the reasons.
+    """Returns the drives whose servers do not respond, by name, with the reasons.
 
     ignored: Nodes and drives, by their names.
     """
     with _drives(machine, ignored) as (drives, known):
-        replies = drives.each(drives.all(), lambda drive: drives.call(drive, CheckOperation.PING))
-    for drive, about in replies.items():
-        if drive.ring in (ACCOUNT_RING, CONTAINER_RING) and about.get("stored_format", 0) < LATEST_FORMAT:
-            drives.silent[drive.label] = "its machine has not been upgraded"
+        drives.each(drives.all(), lambda drive: drives.call(drive, CheckOperation.PING))
     return {_name_of(label): reason for label, reason in drives.silent.items() if label not in known}
 
 

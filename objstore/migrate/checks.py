@@ -6,21 +6,23 @@ from collections.abc import Collection, Iterator, Mapping
 from objstore.cluster.health.preflight import erasure_problems, ring_problems, secret_problems
 from objstore.cluster.health.rules import duration
 from objstore.cluster.local.servers import PROXY_NODE, read_server
+from objstore.cluster.local.traffic_settings import networks_text
 from objstore.cluster.local.upgrade_record import UpgradeRecord
 from objstore.cluster.status.policies import unavailable_ids
 from objstore.config.errors import ConfigError
 from objstore.consistency.fault_tolerance import fewest_available, object_tolerance
 from objstore.consistency.quorum import majority
-from objstore.core.policy import PACKED_ENGINE
 from objstore.core.sizes import describe_size
+from objstore.core.upgrade_steps import EXEMPT_KEY
 from objstore.migrate.buckets import converting_proxy
 from objstore.migrate.machine import Machine, owner_of
+from objstore.migrate.old_settings import read_old_settings
 from objstore.migrate.survey import START_S, StoreSurvey, free_bytes
 from objstore.node.assembly import complete_pipeline
 from objstore.node.checks import check_cluster_directory
 from objstore.node.keymaster_check import keymaster_problems
 from objstore.ring.local import devices_of_server
-from objstore.ring.model import Ring
+from objstore.ring.model import Device, Ring
 from objstore.runtime.disk.features import ESSENTIAL, OF_PACKED_ENGINE, missing_feature
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import CannotListen, format_address, listen
@@ -54,9 +56,10 @@ def running_servers(machine: Machine) -> Iterator[str]:
 
 
 def data_problems(machine: Machine, found: StoreSurvey) -> Iterator[str]:
-    """Yields the obstacles that a survey shows. It changes nothing."""
+    """Yields the obstacles that the settings and a survey show. It changes nothing."""
     if found.moving:
         yield f"the move of {listed(found.moving)} to another policy has not ended; let the earlier release finish it"
+    yield from exemption_problems(machine)
     rings = machine.rings()
     for drive in found.usable:
         needed_bytes = sum(
@@ -80,22 +83,44 @@ def data_problems(machine: Machine, found: StoreSurvey) -> Iterator[str]:
 
 def file_system_problems(machine: Machine, found: StoreSurvey) -> Iterator[str]:
     """Yields the drives that cannot have the packed engine. It creates and removes a file on each."""
-    if any(policy.engine != PACKED_ENGINE for policy in machine.cluster.policies):
+    if not read_old_settings(machine.etc).is_packed:
         for drive in found.usable:
             with acting_as(owner_of(drive.path)):
                 if problem := missing_feature(drive.path.resolve(), (*ESSENTIAL, *OF_PACKED_ENGINE), Fs()):
                     yield problem
 
 
+def exemption_problems(machine: Machine) -> Iterator[str]:
+    """Yields a problem if the rings have servers that could not be reached without their exemption."""
+    old = read_old_settings(machine.etc)
+    if old.exempt and machine.cluster.traffic.requires_key:
+        hosts = {host for device in _other_devices(machine) for host in (device.ip, device.replication_ip)}
+        if exempt := list(filter(old.is_exempt, hosts)):
+            yield (
+                f"the rings have servers on {listed(exempt)}, which {EXEMPT_KEY} admits without the cluster key, and "
+                "this release has no such setting; with the earlier release, run objstore traffic optional, or give "
+                "them the key and end their exemption with objstore traffic --no-exempt"
+            )
+
+
+def exemption_warnings(machine: Machine) -> Iterator[str]:
+    if (exempt := read_old_settings(machine.etc).exempt) and machine.cluster.traffic.requires_key:
+        yield (
+            f"the upgrade removes {EXEMPT_KEY}, so the storage servers will refuse {networks_text(exempt)}; a proxy "
+            "or a tool there needs this release, cluster.key and the same cluster_traffic"
+        )
+
+
 def other_machines(machine: Machine) -> list[str]:
     """Returns the addresses in the rings that belong neither to this machine nor to a member."""
+    return sorted({format_address((each.ip, each.port)) for each in _other_devices(machine)})
+
+
+def _other_devices(machine: Machine) -> Iterator[Device]:
     known = machine.members.server_addresses() if machine.members else frozenset()
-    found = set[str]()
     for ring in machine.rings().values():
         own = {device.id for server in machine.servers for device in devices_of_server(ring, server.address)}
-        others = ((each.ip, each.port) for each in ring.devices if each is not None and each.id not in own)
-        found.update(format_address(address) for address in others if address not in known)
-    return sorted(found)
+        yield from (each for each in ring.devices if each and each.id not in own and (each.ip, each.port) not in known)
 
 
 def rings_digest(machine: Machine) -> str:

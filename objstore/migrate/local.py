@@ -1,34 +1,30 @@
 """The steps that each machine takes for itself. The functions raise ConfigError or OSError."""
 
 import logging
-import time
 from collections.abc import Collection, Iterator
-from contextlib import closing, suppress
 from dataclasses import replace
-from pathlib import Path
 
 from objstore.admin.configuration.ini_edits import IniDraft, IniPlace
-from objstore.cluster.configuration import record as config_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.ini_editor import IniEditor, read_text
 from objstore.cluster.local.consistency_settings import strong_rings
-from objstore.cluster.local.engine_settings import EngineStage, with_stages
-from objstore.cluster.local.traffic_settings import replace_swift_conf
+from objstore.cluster.local.traffic_settings import give_to_owner, replace_swift_conf
 from objstore.cluster.local.upgrade_record import BLOCK_CHECKSUMS, DATABASE_CHECKSUMS, change_record
 from objstore.cluster.setup.ini_templates import STEPS_COMMENT, daemon_tuning
+from objstore.cluster.trust.live_traffic import read_policy
+from objstore.cluster.trust.rsync_access import ACCESS_FILE, SECRETS_FILE, write_access
 from objstore.config.cluster import FILE_NAME, OWN_SECTION, STEPS_KEY, steps_text
 from objstore.config.inifile import DEFAULT
-from objstore.core.entries import ENTRIES_FORMAT
-from objstore.core.errors import Corrupt, NotFound
-from objstore.core.policy import MEMORY_ENGINE, PACKED_ENGINE
-from objstore.core.stored_formats import CHECKSUMS_FORMAT, LATEST_FORMAT
 from objstore.core.upgrade_steps import UpgradeStep
 from objstore.daemon.pass_ import PassScope
-from objstore.db import location
-from objstore.db.account import broker as accounts
-from objstore.db.container import broker as containers
-from objstore.db.database import Database, Databases
 from objstore.migrate.machine import Machine, MachineDrive, owner_of
+from objstore.migrate.old_settings import (
+    read_old_settings,
+    remove_retired_lines,
+    select_packed_engine,
+    unset_in_register,
+)
+from objstore.migrate.pending_files import merge_pending_files
 from objstore.node import daemons
 from objstore.ring.identity import format_mark
 from objstore.runtime import green
@@ -46,7 +42,6 @@ _EARLIER_DEFAULTS = {
 _TRANSPORT = ("rsync_module", "sync_method")
 _DELIVERING = ("container-replicator", "object-replicator", "object-reconstructor", "object-updater")
 _PASSES_MAX = 3
-_FORMAT = "stored_format"
 _log = logging.getLogger("objstore.upgrade")
 
 
@@ -56,18 +51,29 @@ def record_steps(machine: Machine, steps: Collection[UpgradeStep]) -> None:
 
 
 def change_settings(machine: Machine) -> None:
-    """Selects the present format in swift.conf, with one write. No earlier release accepts the file afterwards."""
-    cluster = machine.cluster
-    background = {DATABASE_CHECKSUMS: CHECKSUMS_FORMAT, BLOCK_CHECKSUMS: ENTRIES_FORMAT}
-    left = tuple(name for name, first in background.items() if cluster.stored_format < first)
-    change_record(machine.etc, lambda record: replace(record, background=left))
-    stages = {each.index: EngineStage(PACKED_ENGINE) for each in cluster.policies if each.engine != MEMORY_ENGINE}
-    editor = IniEditor(with_stages(read_text(machine.etc / FILE_NAME), stages))
+    """Changes swift.conf with one write. No earlier release accepts the file afterwards."""
+    old = read_old_settings(machine.etc)
+    has = {DATABASE_CHECKSUMS: old.has_database_checksums, BLOCK_CHECKSUMS: old.has_block_checksums}
+    change_record(machine.etc, lambda record: replace(record, background=tuple(each for each in has if not has[each])))
+    editor = IniEditor(read_text(machine.etc / FILE_NAME))
+    select_packed_engine(editor, machine.cluster.policies)
     for key, value in _EARLIER_DEFAULTS.items():
         if not editor.has(OWN_SECTION, key):
             editor.set(OWN_SECTION, key, value)
-    editor.set(OWN_SECTION, _FORMAT, str(LATEST_FORMAT))
     _write_with_steps(machine, str(editor), [UpgradeStep.SETTINGS])
+
+
+def clean_up(machine: Machine) -> None:
+    """Removes the retired settings. The write that records the step is the last one. It also raises DomainError."""
+    if machine.directory is not None:
+        unset_in_register(machine.directory)
+    if read_old_settings(machine.etc).exempt and presence.exists(machine.etc / ACCESS_FILE):
+        write_access(machine.etc, read_policy(machine.etc), Fs())
+        give_to_owner(machine.etc / SECRETS_FILE, (machine.etc / FILE_NAME).stat())
+    editor = IniEditor(read_text(machine.etc / FILE_NAME))
+    select_packed_engine(editor, machine.cluster.policies)
+    remove_retired_lines(editor)
+    _write_with_steps(machine, str(editor), [UpgradeStep.CLEANUP])
 
 
 def tune(machine: Machine) -> None:
@@ -77,18 +83,13 @@ def tune(machine: Machine) -> None:
         wanted = _tuning(machine, machine.directory, draft)
         draft.put({place: draft.line_for(place, value) for place, value in wanted if not _has_line(draft, place)})
         draft.write()
-        _replace_format_in_register(machine.directory)
     record_steps(machine, [UpgradeStep.TUNING])
 
 
 def convert_drive(drive: MachineDrive) -> None:
     """Merges the pending files into their databases, and marks the drive. It also raises DomainError."""
     with acting_as(owner_of(drive.path)):
-        for kind in (accounts.KIND, containers.KIND):
-            with closing(Databases(kind, _log, stored_format=LATEST_FORMAT)) as databases:
-                for each in _with_pending_files(drive.path, kind.datadir):
-                    with suppress(NotFound, Corrupt):  # The replicators restore a database that is in quarantine.
-                        Database(databases, each).flush()
+        merge_pending_files(drive.path)
         format_mark.mark(Fs(), drive.path, is_upgraded=True)
 
 
@@ -131,18 +132,3 @@ def _tuning(machine: Machine, directory: ClusterDirectory, draft: IniDraft) -> I
 
 def _has_line(draft: IniDraft, place: IniPlace) -> bool:
     return bool(draft.line(place) or draft.line(replace(place, section=DEFAULT)))
-
-
-def _replace_format_in_register(directory: ClusterDirectory) -> None:
-    """A node that joins applies every entry, including a format that an operator has once confirmed or lowered."""
-    record, name, value = config_record.read_record(directory), f"{OWN_SECTION}.{_FORMAT}", str(LATEST_FORMAT)
-    if name in record.config.entries and record.config.value(name) != value:
-        config = record.config.changed({name: value}, "the upgrade", int(time.time()))
-        config_record.write_record(directory, replace(record, config=config))
-
-
-def _with_pending_files(drive: Path, datadir: str) -> Iterator[location.Location]:
-    for partition in location.partitions(str(drive), datadir):
-        for each in location.locations(str(drive), datadir, partition):
-            if presence.is_file(each.pending_path) and Path(each.pending_path).stat().st_size:
-                yield each

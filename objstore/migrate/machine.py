@@ -10,13 +10,14 @@ from typing import NamedTuple
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.preflight import DRIVES_S
-from objstore.cluster.local.identity import drive_paths, inspecting_guards
+from objstore.cluster.local.identity import drive_guard, drive_paths
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, scan_server, scan_servers
 from objstore.cluster.state import members
 from objstore.cluster.state.members import Members
-from objstore.config.cluster import Cluster, load_cluster
+from objstore.config.cluster import FILE_NAME, Cluster, load_cluster
 from objstore.core.errors import DomainError
-from objstore.core.upgrade_steps import UpgradeStep
+from objstore.core.upgrade_steps import EXEMPT_KEY, UpgradeStep
+from objstore.migrate.old_settings import read_old_settings
 from objstore.ring.formats.ring_file import load
 from objstore.ring.identity import format_mark
 from objstore.ring.model import Ring
@@ -147,6 +148,14 @@ def refuse_old_drives(server: ServerFile) -> None:
         raise CannotStart([f"{', '.join(old)}: has the format of Swift or of an earlier release; {advice}"])
 
 
+def refuse_exemptions(etc: Path) -> None:
+    """Raises CannotStart if a server that runs as a service of its own would silently ignore unauthenticated_hosts."""
+    if read_old_settings(etc).exempt:
+        raise CannotStart(
+            [f"{etc / FILE_NAME}: has {EXEMPT_KEY} of an earlier release; run: {Machine.at(etc).command}"]
+        )
+
+
 def owner_of(drive: Path) -> os.stat_result | None:
     """Returns the status of a data directory that belongs to a user other than root."""
     return next((status for status in _data_directories(drive) if status.st_uid), None)
@@ -162,7 +171,8 @@ def _is_usable(drive: MachineDrive) -> bool:
         checks_mount = any(server.settings.mount_check for server in drive.servers)
         if is_mounted(drive.path) if checks_mount else presence.is_usable_dir(drive.path):
             os.listdir(drive.path)
-            return not any(guard.problem(drive.path.name) for guard in inspecting_guards(drive.servers))
+            guards = (drive_guard(each, load_cluster(each.swift_dir), is_for_upgrade=True) for each in drive.servers)
+            return not any(guard.problem(drive.path.name) for guard in guards)
     return False
 
 

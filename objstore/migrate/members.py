@@ -26,7 +26,7 @@ from objstore.cluster.trust.channel import OtherProtocol
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.cluster.trust.signature import Verifier
 from objstore.core.errors import DomainError
-from objstore.core.upgrade_steps import ALL_STEPS, MACHINE_STEPS, UpgradeStep
+from objstore.core.upgrade_steps import MACHINE_STEPS, REQUIRED_STEPS, UpgradeStep
 from objstore.http.server.listener import Server
 from objstore.http.status import HTTPStatus
 from objstore.http.transport.tls import server_context
@@ -57,7 +57,7 @@ class MemberState(NamedTuple):
 
     @property
     def has_ended(self) -> bool:
-        return self.steps >= ALL_STEPS
+        return self.steps >= REQUIRED_STEPS
 
 
 class ClusterState(NamedTuple):

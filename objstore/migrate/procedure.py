@@ -122,6 +122,8 @@ class Upgrade:
             converts=bool(found.buckets),
         )
         self._change(lambda _: consent)
+        for warning in checks.exemption_warnings(machine):
+            self.progress.step(f"warning: {warning}")
 
     def convert_machine(self) -> None:
         machine = self.machine
@@ -130,6 +132,8 @@ class Upgrade:
             self.progress.step("changing the settings; there is no way back to the earlier release from here on")
             with self._copied_to_drives():
                 local.change_settings(machine)
+        if UpgradeStep.CLEANUP not in machine.steps:
+            local.clean_up(machine)
         if UpgradeStep.TUNING not in machine.steps:
             local.tune(machine)
         self.convert_drives()
@@ -142,6 +146,16 @@ class Upgrade:
                 raise UpgradeRefused(f"{listed(late)} cannot be converted; repair it, or {self._exclusion()}")
         with self._copied_to_drives():
             local.record_steps(machine, [UpgradeStep.DRIVES])
+
+    def clean_up(self) -> None:
+        """Removes the retired settings of a store that lacks no other step. That needs no other member."""
+        if problems := list(checks.exemption_problems(self.machine)):
+            raise UpgradeRefused(*problems, UNCHANGED)
+        for warning in checks.exemption_warnings(self.machine):
+            self.progress.step(f"warning: {warning}")
+        self.progress.step("removing the retired settings")
+        with self._copied_to_drives():
+            local.clean_up(self.machine)
 
     def convert_drives(self) -> None:
         """Converts the old drives, except those that are left out of the conversion of the versions."""

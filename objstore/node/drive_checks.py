@@ -13,7 +13,6 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.preflight import DRIVES_S
 from objstore.cluster.local.identity import drive_guard, drive_paths
 from objstore.cluster.local.servers import ServerFile, scan_servers
-from objstore.cluster.setup.drives import engine_features
 from objstore.cluster.status.policies import unavailable_ids
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.errors import ConfigError
@@ -23,7 +22,7 @@ from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_mounted
-from objstore.runtime.disk.features import ESSENTIAL, missing_feature
+from objstore.runtime.disk.features import ESSENTIAL, OF_PACKED_ENGINE, missing_feature
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address
 from objstore.runtime.process import expendable
@@ -55,7 +54,7 @@ def _problem(cluster: Cluster, server: ServerFile, drive: Path) -> str:
             guard = drive_guard(server, cluster)
             if problem := guard.problem(drive.name):
                 return problem if problem == guard.attribute_problem(drive.name) else ""
-            return missing_feature(drive.resolve(), (*ESSENTIAL, *engine_features(cluster.policies)), Fs())
+            return missing_feature(drive.resolve(), (*ESSENTIAL, *OF_PACKED_ENGINE), Fs())
     return ""
 
 

@@ -17,7 +17,6 @@ from objstore.config.inifile import IniFile
 from objstore.config.site import ACTIVE, LEAVING, SITE_PATH, STANDBY, SiteFile, SitePairing
 from objstore.config.site_roles import SiteRole
 from objstore.core.errors import ClientDisconnected
-from objstore.core.format_conversion import CONVERT, FORMATS, STATE
 from objstore.core.http.headers import environ_key
 from objstore.core.replicas import SHARED_BEFORE, SITE_PEER
 from objstore.core.site import SIGNATURE_HEADER, site_signature
@@ -34,8 +33,6 @@ lazy from objstore.client import site_messages
 lazy from objstore.node.site_refusals import SiteRefusal, SiteRefusals
 
 _READS = frozenset({"GET", "HEAD", "OPTIONS"})
-_CONVERSIONS = frozenset(f"{CONVERT}={each}" for each in (*FORMATS, STATE))
-_TOKENS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_SERVICE_TOKEN")
 _IDLE_S = 1.0
 _THREADS, _SKEW_S = 3, 900
 _SIGNATURE, _XML = environ_key(SIGNATURE_HEADER), "application/xml"
@@ -68,10 +65,6 @@ class SiteGuard:
             return self._answer(environ, pairing)(environ, start_response)
         if not (pairing.is_paired or pairing.refuses_writes) or _is_for_iam(environ):
             return self._app(environ, start_response)
-        if _is_conversion(environ):
-            # A pipeline that does not know the parameter would apply the headers to the container.
-            kept = {key: value for key, value in environ.items() if not key.startswith("HTTP_X_") or key in _TOKENS}
-            return self._app(kept, start_response)
         if environ["PATH_INFO"].startswith("/minio/") and self._refusals.changes_only_identities(environ):
             return self._app(environ, start_response)
         if self._role_check.refuses_writes(pairing):
@@ -131,14 +124,6 @@ def _is_for_iam(environ: Environ) -> bool:
     is_form = environ.get("CONTENT_TYPE", "").startswith("application/x-www-form-urlencoded")
     has_token = query in ("iam", "iam=") and path.startswith("/v1/") and path.count("/") == 2
     return environ["REQUEST_METHOD"] == "POST" and is_form and (has_token or (path == "/" and not query))
-
-
-def _is_conversion(environ: Environ) -> bool:
-    """Returns whether a request converts the format of a bucket's versions, which each site chooses for itself."""
-    path, has_body = environ["PATH_INFO"], environ.get("CONTENT_LENGTH") not in (None, "", "0")
-    if environ["REQUEST_METHOD"] != "POST" or has_body or "HTTP_TRANSFER_ENCODING" in environ:
-        return False
-    return environ.get("QUERY_STRING") in _CONVERSIONS and path.startswith("/v1/") and path.count("/") == 3
 
 
 def _refusal(pairing: SitePairing) -> SiteRefusal:

@@ -82,11 +82,6 @@ class NodeFiles:
         """Raises SettingRefused if this node's parser would refuse the settings."""
         self._drafted(read_record(self.directory), values)
 
-    def value_after(self, values: Mapping[str, str | None], name: str) -> str | None:
-        """Returns the text that a setting would have here after a change. An unset restores the node's own line."""
-        catalog = NodeCatalog(self.directory, self._drafted(read_record(self.directory), values)[0])
-        return next((catalog.value(each.place) for each in catalog.places(name)), None)
-
     def apply(self, config: ClusterConfig, *, has_published: bool = False) -> ConfigRecord:
         """Applies what the node lacks, and returns its new record.
 

@@ -26,7 +26,7 @@ from objstore.admin.configuration.credentials import (
 from objstore.admin.configuration.node_files import LOCK_S, NodeFiles
 from objstore.admin.fan_out import query_other_nodes
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
-from objstore.cluster.agent.rpc import ROUND_S, AgentRefused, AgentRpc, peer_of
+from objstore.cluster.agent.rpc import ROUND_S, AgentRpc, peer_of
 from objstore.cluster.configuration.document import ENTRIES_MAX, VALUE_MAX, ClusterConfig
 from objstore.cluster.configuration.record import ConfigRecord, read_record
 from objstore.cluster.directory import ClusterDirectory
@@ -34,7 +34,6 @@ from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.consistency.quorum import quorum_size
-from objstore.http.status import HTTPStatus
 from objstore.proxy.register import RegisterUnavailable, WrongRegisterKey
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import lock
@@ -48,12 +47,12 @@ Changes = Callable[[ClusterConfig], Mapping[str, str | None]]
 
 @dataclass(frozen=True, slots=True)
 class NodeReply:
-    """A node's configuration after it has applied a change, and its problems. `config` is None for release 0.3.
+    """A node's configuration after it has applied a change, and its problems.
 
     is_running: `objstore up` runs the node, so that its servers have been reloaded.
     """
 
-    config: ClusterConfig | None = None
+    config: ClusterConfig
     problems: Mapping[str, str] = field(default_factory=dict)
     is_running: bool = True
 
@@ -121,12 +120,7 @@ def send_to_others(
 
     def send(client: CoordinatorClient, node: ClusterMember) -> NodeReply:
         calls = AgentRpc(ClusterKeyStore(directory.etc, Fs()).signing, client.me.id)
-        try:
-            fields = calls.exchange_config(peer_of(node), body, timeout_s)
-        except AgentRefused as error:
-            if error.status == HTTPStatus.NOT_FOUND:
-                return NodeReply()
-            raise
+        fields = calls.exchange_config(peer_of(node), body, timeout_s)
         problems = fields.object("problems")
         texts = {name: problems.long_text(name, 1 << 16) for name in problems.plain()}
         return NodeReply(ClusterConfig.parse(fields.object("config")), texts, fields.truth("is_running"))
@@ -145,7 +139,7 @@ def latest_of_nodes(directory: ClusterDirectory, cause: str, *, needs_quorum: bo
     if needs_quorum and 1 + len(replies) < quorum_size(1 + len(replies) + len(silent)):
         raise RegisterUnavailable(f"the store does not return it ({cause}), and {', '.join(silent)} do not respond")
     for reply in replies.values():
-        config = config.merged(reply.config or config)
+        config = config.merged(reply.config)
     return config
 
 

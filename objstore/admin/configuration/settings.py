@@ -12,16 +12,15 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from objstore.admin import journal
-from objstore.admin.configuration import catalog, format_rules
+from objstore.admin.configuration import catalog, consistency_rules
 from objstore.admin.configuration.catalog import NodeCatalog, SettingRefused
 from objstore.admin.configuration.credentials import ROOT_SECRET, CredentialLines, is_credential
 from objstore.admin.configuration.ini_edits import IniDraft
-from objstore.admin.configuration.lowering import lower_cluster
 from objstore.admin.configuration.mistyped_values import expectation_for
 from objstore.admin.configuration.node_files import LATEST_CHANGE, NodeFiles
 from objstore.admin.configuration.replica import Changes, NodeReply, locked_replica, self_correcting, send_to_others
 from objstore.admin.fan_out import query_other_nodes
-from objstore.admin.native_buckets import NativeBucketsRemain
+from objstore.admin.native_buckets import ConsistencyNeeded
 from objstore.admin.reloads import THIS_MACHINE
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S
@@ -32,7 +31,6 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
 from objstore.config.comments import has_comment
 from objstore.config.site import SITE_ENTRY
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.daemon.settings import LOW_CPU_SETTINGS
 from objstore.middleware.encryption.root_secrets import SECRET_BYTES_MIN
 from objstore.proxy.register import RegisterUnavailable
@@ -73,9 +71,6 @@ def change_settings(
 ) -> dict[str, Any]:
     """Sets settings in one version, and unsets those that are None. Returns the `version` and the state of `nodes`.
 
-    If stored_format is lowered, or set to the same low value again, the drives follow before the function returns. The
-    result then has the number of `lowered` databases.
-
     if_versions: By full name, the version of the `change` that the caller has seen, or 0 if there was none.
     """
     node = NodeCatalog(directory, IniDraft())
@@ -83,12 +78,9 @@ def change_settings(
     for name, value in full.items():
         _check(name, value, is_remote=is_remote)
     NodeFiles(directory).check(full)
-    format_rules.check_upgraded(directory, full)
-    if endangering := format_rules.endangering_change(directory, full):
-        format_rules.check_tolerated(directory, endangering)
+    if endangering := consistency_rules.endangering_change(directory, full):
+        consistency_rules.check_tolerated(directory, endangering)
     previous: dict[str, str | None] = {}
-    wanted_format = format_rules.format_after(directory, full)
-    lowers = 0 < wanted_format < CHECKSUMS_FORMAT and wanted_format <= load_cluster(directory.etc).stored_format
 
     def changes(config: ClusterConfig) -> Mapping[str, str | None]:
         for name, seen in (if_versions or {}).items():
@@ -108,12 +100,12 @@ def change_settings(
     action = "unset" if all(value is None for value in full.values()) else "set"
     result = _store(directory, changes, full, author, action, *words)
     if endangering:
-        try:  # A bucket may have become native before the change reached every proxy.
-            format_rules.check_tolerated(directory, endangering)
-        except NativeBucketsRemain:
+        try:  # A bucket may have begun to need it before the change reached every proxy.
+            consistency_rules.check_tolerated(directory, endangering)
+        except ConsistencyNeeded:
             _store(directory, lambda config: previous, previous, author, "take back", *previous)
             raise
-    return result | {"lowered": lower_cluster(directory)} if lowers else result
+    return result
 
 
 def add_key(directory: ClusterDirectory, key_id: str, author: str) -> dict[str, Any]:
@@ -218,15 +210,13 @@ def _store(
     states = {_own_name(directory): own} | {name: _state(reply, names) for name, reply in replies.items()}
     certain = self_correcting(directory, record.config, silent) if silent else set()
     for name, problem in silent.items():
-        when = "before it serves clients again" if name in certain else "when it is back, with release 0.4 or later"
+        when = "before it serves clients again" if name in certain else "when it is back"
         states[name] = "pending", f"it applies the change {when} ({problem})"
     nodes = [{"name": name, "state": state, "text": text} for name, (state, text) in sorted(states.items())]
     return {"version": max(record.config.entries[name].version for name in names), "nodes": nodes}
 
 
 def _state(reply: NodeReply, names: Collection[str]) -> tuple[str, str]:
-    if reply.config is None:
-        return "pending", "it runs an earlier release; stop all nodes, and start the same release on each"
     problem = next((f"{name} {reply.problems[name]}" for name in (*names, LATEST_CHANGE) if name in reply.problems), "")
     if not problem and not reply.is_running:
         return "pending", "its files have the change, which takes effect when its servers start"

@@ -32,7 +32,6 @@ from objstore.cluster.status.changes import change_row, local_change, space_retu
 from objstore.cluster.status.collect import available_replica_counts, load_rings_in
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.disks import disks_in, shared_disk_rows
-from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
 from objstore.cluster.status.progress import FillProgress, progress_of, progress_rows
 from objstore.cluster.status.report import cluster_status
@@ -66,7 +65,7 @@ class _Finding:
 
 
 def cluster_report(directory: ClusterDirectory, supervisor: control.Message | None = None) -> dict[str, Any]:
-    """Returns the output of `objstore status --json`. Of its keys, only `daemons`, `engines` and those of the
+    """Returns the output of `objstore status --json`. Of its keys, only `daemons` and those of the
     supervisor's response are limited to this machine.
 
     A node that does not report has the state "silent", and its `problem` gives the cause. Its drives count as
@@ -86,7 +85,6 @@ def cluster_report(directory: ClusterDirectory, supervisor: control.Message | No
         **{name: value for name, value in supervisor.items() if name != "ok"},
         **merge_reports(directory, here, others),
         "daemons": status.daemons,
-        "engines": engine_rows(directory, supervisor),
         "site": site_summary(directory),
     }
 

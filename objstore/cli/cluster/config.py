@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin.configuration import settings
-from objstore.admin.configuration.lowering import lowered_text
 from objstore.admin.event_targets import LocalTargets
 from objstore.admin.journal import current_author
 from objstore.admin.remote.client import ConsoleClient
@@ -205,8 +204,6 @@ def _print_change(result: _Result, arguments: argparse.Namespace) -> Iterator[st
     applied = [node["name"] for node in result["nodes"] if node["state"] == "applied"]
     yield f"version {result['version']} is stored" + (f", and in effect on {', '.join(applied)}" if applied else "")
     yield from (f"{node['name']}: {node['text']}" for node in result["nodes"] if node["text"])
-    if "lowered" in result:
-        yield lowered_text(result["lowered"])
     if result.get("is_new") is False:
         yield "the key existed already and is unchanged; to rotate, add a key with another ID"
     elif arguments.action == "add-key":

@@ -19,7 +19,7 @@ from objstore.cluster.setup.drives import DriveError, prepare_drives
 from objstore.cluster.setup.first_node import AGENT_PORT, FirstNode
 from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan, check_plan, initialise
 from objstore.cluster.state.members import MembersError
-from objstore.core.policy import OFFERED_ENGINES, ErasureScheme
+from objstore.core.policy import ErasureScheme
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process.expendable import result_of
@@ -129,17 +129,11 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
     )
     plan.add_argument("--encrypt-traffic", action="store_true", help="encrypt the traffic between servers with TLS")
     plan.add_argument(
-        "--engine",
-        choices=OFFERED_ENGINES,
-        default=_DEFAULT.engine,
-        help="packed stores small objects in large files; files uses only Swift's layout (default: %(default)s)",
-    )
-    plan.add_argument(
         "--policy",
         type=policy_definition,
         action="append",
         default=[],
-        metavar="NAME[:SCHEME[:ENGINE]]",
+        metavar="NAME[:SCHEME]",
         help="a storage policy with a number of replicas, such as 3, or with erasure coding, such as 4+2; "
         "the first one named is the default (may be repeated)",
     )
@@ -271,10 +265,10 @@ def _with_implied(arguments: argparse.Namespace) -> argparse.Namespace:
 
 def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
     policies = [
-        PolicyPlan(name, scheme.fragment_count, engine, scheme)
+        PolicyPlan(name, scheme.fragment_count, scheme)
         if isinstance(scheme, ErasureScheme)
-        else PolicyPlan(name, arguments.replicas if scheme is None else scheme, engine)
-        for name, scheme, engine in arguments.policy
+        else PolicyPlan(name, arguments.replicas if scheme is None else scheme)
+        for name, scheme in arguments.policy
     ]
     return InitPlan(
         nodes=arguments.nodes,
@@ -286,7 +280,6 @@ def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
         base_port=arguments.node_port,
         policies=tuple(policies),
         encrypts_traffic=arguments.encrypt_traffic,
-        engine=arguments.engine,
         replaces_minio=getattr(arguments, "replaces_minio", False),  # Only objstore server sets it.
     )
 
@@ -322,7 +315,7 @@ def _port(text: str) -> int:
 
 
 def policy_definition(text: str) -> PolicyDefinition:
-    """Parses NAME[:SCHEME[:ENGINE]], as an argparse type."""
+    """Parses NAME[:SCHEME], as an argparse type."""
     try:
         return PolicyDefinition.parse(text)
     except ValueError as error:

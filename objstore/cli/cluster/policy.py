@@ -47,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_directory(parser, unless=("nodes", "drives", "size"))
     parser.add_argument(
         "policy",
-        metavar="NAME[:SCHEME[:ENGINE]]",
+        metavar="NAME[:SCHEME]",
         type=policy_definition,
         nargs="?",
         help="the policy to add or change",
@@ -205,7 +205,6 @@ def _to_json(listing: PolicyListing, is_default: bool) -> dict[str, Any]:
     return {
         "name": policy.name,
         "index": policy.index,
-        "engine": policy.engine,
         "is_default": is_default,
         "is_deprecated": policy.is_deprecated,
         "is_pending": listing.is_pending,

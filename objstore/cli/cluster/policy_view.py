@@ -13,7 +13,7 @@ def listing_lines(listing: PolicyListing, *, is_default: bool, is_planned: bool 
     policy, guarantees = listing.policy, listing.guarantees
     state = "unfinished" if listing.is_pending else "deprecated" if policy.is_deprecated else "default" * is_default
     name = f"{policy.name} ({state})" if state and not (is_planned and policy.is_deprecated) else policy.name
-    yield f"{name}: {describe_scheme(guarantees.scheme)}, {policy.engine} engine"
+    yield f"{name}: {describe_scheme(guarantees.scheme)}"
     if policy.storage_classes:
         yield f"  Storage classes: {', '.join(policy.storage_classes)}"
     if drives := listing.own_drives:

@@ -21,7 +21,6 @@ from objstore.cluster.health.diagnosis import OUTAGE
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.cluster.health.wording import with_short_accounts
 from objstore.cluster.status.changes import change_lines
-from objstore.cluster.status.engines import engine_lines
 from objstore.cluster.status.hardware import failed_drive_lines
 from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.status.progress import progress_lines
@@ -273,7 +272,6 @@ def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
         *verification_lines(found),
         *release_lines(found),
         *policy_lines(found),
-        *engine_lines(found.get("engines", ())),
         *_upgrade_lines(found.get("nodes", ())),
         *events,
         *_site_lines(found.get("site")),

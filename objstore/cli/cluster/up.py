@@ -47,7 +47,6 @@ from objstore.migrate import background as upgrade_background
 from objstore.node import (
     agent,
     config_follower,
-    converter,
     daemons,
     drive_keeper,
     opening,
@@ -357,7 +356,6 @@ def supervise(
             servers = [server for server in servers if server.role != "console"]
         try:
             background = daemons.node_programs(servers, directory.log) if has_daemons else []
-            background += converter.programs(directory, servers)
             background += upgrade_background.programs(directory, servers) if has_daemons else []
             rsync = rsync_daemon.program(directory, servers)
             agent_program = agent.program(directory)

@@ -19,7 +19,7 @@ from objstore.cluster.local.upgrade_record import change_record, read_record
 from objstore.config.errors import ConfigError
 from objstore.core.account_names import short_account
 from objstore.core.errors import DomainError
-from objstore.core.upgrade_steps import ALL_STEPS, MACHINE_STEPS
+from objstore.core.upgrade_steps import ALL_STEPS, MACHINE_STEPS, REQUIRED_STEPS, UpgradeStep
 from objstore.migrate.machine import Machine, UpgradeRefused
 from objstore.node.formation import in_child_process
 from objstore.runtime.process import control, expendable, lock
@@ -104,21 +104,29 @@ def before_start(directory: ClusterDirectory, terminal: Terminal, *, limit_s: fl
     machine = Machine.of(directory)
     with _as_command_errors():
         try:
-            is_due = machine.steps < ALL_STEPS
-            has_old_drives = not is_due and expendable.result_of(lambda: bool(machine.old_drives()))
+            steps = machine.steps
+            is_open = steps >= REQUIRED_STEPS
+            has_old_drives = is_open and expendable.result_of(lambda: bool(machine.old_drives()))
         except ConfigError, DomainError:  # The start reports these.
             return None
-        if not (is_due or has_old_drives):
+        if steps == ALL_STEPS and not has_old_drives:
             return None
         upgrade = Upgrade(machine, UpgradeProgress(terminal.say_if_open), limit_s)
-        if has_old_drives:
-            code = in_child_process(partial(_guarded, terminal, upgrade.convert_drives))
+        if is_open:
+            code = in_child_process(partial(_guarded, terminal, partial(_finish_locally, upgrade)))
             return OK if code is None else code or None
         try:
             return _run_closed(directory, upgrade, terminal, port)
         except UpgradeStopped:
             terminal.say_if_open("stopped before the node had started")
             return OK
+
+
+def _finish_locally(upgrade: Upgrade) -> None:
+    """Takes the steps for which the store need not be closed."""
+    if upgrade.machine.steps < ALL_STEPS:
+        upgrade.clean_up()
+    upgrade.convert_drives()
 
 
 def _run_on_directory(machine: Machine, directory: ClusterDirectory, without: Sequence[str], terminal: Terminal) -> int:
@@ -132,7 +140,7 @@ def _run_on_directory(machine: Machine, directory: ClusterDirectory, without: Se
         change_record(machine.etc, lambda record: replace(record, without=tuple(sorted({*record.without, *without}))))
         terminal.say(f"The upgrade continues without {', '.join(without)}.")
         return OK
-    if is_due:
+    if not machine.steps >= REQUIRED_STEPS:
         for folder in (directory.log, directory.run, directory.root / "cache"):
             folder.mkdir(mode=0o700, exist_ok=True)
         try:
@@ -143,11 +151,15 @@ def _run_on_directory(machine: Machine, directory: ClusterDirectory, without: Se
             return INTERRUPTED
         terminal.say(f"Start the store with: objstore up {directory.root}")
         return FAILED if read_record(machine.etc).kept else OK
+    if is_due:
+        upgrade.clean_up()
     return _run_again(upgrade, terminal)
 
 
 def _run_on_conf(machine: Machine, terminal: Terminal) -> int:
     upgrade = Upgrade(machine, UpgradeProgress(terminal.say), waits=False)
+    if MACHINE_STEPS - machine.steps == {UpgradeStep.CLEANUP}:
+        upgrade.clean_up()  # The servers may be running.
     if not machine.steps >= MACHINE_STEPS or (machine.steps < ALL_STEPS and machine.old_drives()):
         upgrade.prepare()
         upgrade.convert_machine()
@@ -218,7 +230,7 @@ def _run_closed(directory: ClusterDirectory, upgrade: Upgrade, terminal: Termina
 def _check_exclusions(machine: Machine, directory: ClusterDirectory, names: Sequence[str]) -> None:
     if not names:
         return
-    if machine.steps >= ALL_STEPS:
+    if machine.steps >= REQUIRED_STEPS:
         raise CommandError(
             "the upgrade has ended; remove what is lost with objstore node or objstore drive", code=USAGE
         )

@@ -19,7 +19,8 @@ from objstore.migrate.machine import Machine
 from objstore.migrate.survey import START_S, survey
 
 _STEPS = {
-    UpgradeStep.SETTINGS: "select the packed engine and the present format in swift.conf",
+    UpgradeStep.SETTINGS: "select the packed engine in swift.conf, and keep the earlier defaults",
+    UpgradeStep.CLEANUP: "remove the settings that this release does not have",
     UpgradeStep.TUNING: "add the settings of a new store that its files lack",
     UpgradeStep.DRIVES: "merge the pending rows, and mark the drives",
     UpgradeStep.REPLICAS: "bring the replicas to their primaries, unless the consistency is strong",
@@ -45,10 +46,14 @@ def plan_fields(machine: Machine) -> dict[str, Any]:
     unusable = [drive.name for drive in machine.drives if drive not in found.usable]
     if UpgradeStep.SETTINGS in steps:
         problems = [*checks.data_problems(machine, found), *checks.absence_problems(machine, unusable)]
+    warnings = [
+        *checks.exemption_warnings(machine),
+        *(recovery_warnings(machine.directory) if machine.directory else ()),
+    ]
     return {
         "steps": steps,
         "problems": problems,
-        "warnings": list(recovery_warnings(machine.directory)) if machine.directory else [],
+        "warnings": warnings,
         "is_share": bool(checks.other_machines(machine) or len(machine.members.nodes if machine.members else ()) > 1),
         "buckets": sorted(found.buckets),
         "versions": round(found.version_count),

@@ -64,4 +64,4 @@ def _key_holders(swift_dir: Path) -> list[str]:
         policy = read_policy(swift_dir)
     except ConfigError:
         return []
-    return [_KEY_HOLDERS, *map(str, policy.exempt)] if policy.mode.requires_key else []
+    return [_KEY_HOLDERS] if policy.mode.requires_key else []

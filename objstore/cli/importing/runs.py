@@ -182,13 +182,13 @@ class ImportRun:
 
 
 def _id_loss(new: Account, has_new_times: bool, version_id: str) -> str:
-    """See ImportPass. An id that is a timestamp is kept in every stored format. A cluster may hide its /info."""
+    """See ImportPass. An id that is a timestamp is kept by every cluster. A cluster may hide its /info."""
     if version_id == NULL:
         return ""
     if has_new_times:
         return f"of --new-times; {_MAP}"
     if is_foreign(version_id) and "swift" in new.info and not new.info["swift"].get("imported_version_ids"):
-        return f"that needs a cluster with stored_format = 6; {_MAP}"
+        return f"the cluster cannot keep such ids; {_MAP}"
     return ""
 
 

@@ -6,7 +6,6 @@ A new setting is a row in admin/buckets/settings.py, and a new action is a row i
 import argparse
 import json
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -15,13 +14,11 @@ from objstore.admin.buckets.public_access import remaining_access
 from objstore.admin.buckets.removal import empty_bucket
 from objstore.admin.buckets.settings import SETTINGS, BucketSetting
 from objstore.cli.login import add_arguments as add_login
-from objstore.cli.objects.bucket_convert import format_fields, format_text
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.errors import ClientError, RequestRefused, Stopped
 from objstore.client.s3 import S3Client, S3Refused
 from objstore.client.transfer.workers import JobStatus
-from objstore.core.format_conversion import NATIVE, SWIFT
 from objstore.core.segment_names import segments_container
 from objstore.core.sizes import describe_size
 from objstore.http.s3_documents import document
@@ -36,7 +33,7 @@ example:
   objstore bucket set photos --lock governance:30d  protect new versions from deletion; see also: objstore lock
   objstore bucket set blog --public --website      serve it as a website; show prints the address
   objstore bucket show photos
-  objstore bucket list                             also marks the buckets that have the old format of versions
+  objstore bucket list
   objstore bucket events --help                    rules that send events to webhooks and message brokers
   objstore bucket lifecycle --help                 rules that remove old objects, versions and uploads
   objstore bucket move --help                      move a bucket to another storage policy
@@ -47,8 +44,6 @@ Exit codes: 0 success; 1 failure.
 """
 _ERRORS_SHOWN = 10
 _POLICY = "x-storage-policy"
-_BUCKETS_AT_ONCE = 8
-_CONVERSION_ADVICE = "the native format of versions is faster than Swift's; see: objstore bucket convert --help"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -141,29 +136,20 @@ def _show(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> in
     count, size_bytes = (int(headers.get(f"x-container-{name}", "0")) for name in ("object-count", "bytes-used"))
     values = {setting.name: setting.read(s3, bucket) for setting in SETTINGS}
     policy = headers.get(_POLICY, "")
-    formats = format_fields(s3.account, bucket) if arguments.action == "show" else {}
     if arguments.json:
-        values |= formats
         terminal.say(json.dumps({"name": bucket, "objects": count, "bytes": size_bytes, "policy": policy, **values}))
         return OK
     lines = {"bucket": bucket, "objects": str(count), "size": describe_size(size_bytes), "policy": policy}
     lines |= {setting.name: setting.describe(values[setting.name]) for setting in SETTINGS}
-    lines |= {"versions": format_text(formats)} if any(formats.values()) else {}
     for name, text in lines.items():
         terminal.say(printable(f"{name:{max(map(len, lines))}}  {text}"))
-    if formats.get("version_format") == SWIFT:
-        terminal.say(_CONVERSION_ADVICE)
     return OK
 
 
 def _list(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    entries = list(s3.account.containers())
-    with ThreadPoolExecutor(_BUCKETS_AT_ONCE) as pool:
-        formats = pool.map(partial(format_fields, s3.account), [each.name for each in entries])
-        rows: list[dict[str, Any]] = [
-            {"name": each.name, "objects": each.count, "bytes": each.size_bytes, **fields}
-            for each, fields in zip(entries, formats, strict=True)
-        ]
+    rows: list[dict[str, Any]] = [
+        {"name": each.name, "objects": each.count, "bytes": each.size_bytes} for each in s3.account.containers()
+    ]
     if arguments.json:
         terminal.say(json.dumps(rows))
     elif not rows:
@@ -171,11 +157,7 @@ def _list(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> in
     else:
         terminal.say(f"{'OBJECTS':>10}  {'SIZE':>10}  BUCKET")
         for row in rows:
-            is_notable = row["converting_to"] or row["version_format"] not in (None, NATIVE)
-            note = f"  versions: {format_text(row)}" if is_notable else ""
-            terminal.say(f"{row['objects']:>10}  {describe_size(row['bytes']):>10}  {printable(row['name'])}{note}")
-        if any(row["version_format"] == SWIFT for row in rows):
-            terminal.say(_CONVERSION_ADVICE)
+            terminal.say(f"{row['objects']:>10}  {describe_size(row['bytes']):>10}  {printable(row['name'])}")
     return OK
 
 

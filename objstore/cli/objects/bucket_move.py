@@ -10,12 +10,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from objstore.cli.login import add_arguments as add_login
-from objstore.cli.objects.bucket_convert import convert
 from objstore.cli.objects.remote import as_operator, bucket_name, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused, Stopped
-from objstore.core.format_conversion import NEEDS_SWIFT_FORMAT, SWIFT
 from objstore.core.sizes import describe_size
 from objstore.http.status import HTTPStatus
 
@@ -71,17 +69,11 @@ class _Move:
         if plan["is_needed"]:
             for line in _plan_lines(self._bucket, report):
                 self._say(line)
-        converts = NEEDS_SWIFT_FORMAT in plan["refusals"]
-        if converts:
-            plan["refusals"].remove(NEEDS_SWIFT_FORMAT)
-            self._say(f"  first     converts the versions to Swift's format, which {plan['to']} needs")
         self._check(report)
         if arguments.dry_run:
             return self._finish(report, is_described=plan["is_needed"])
         if plan["is_needed"]:
             self._confirm()
-            if converts:
-                convert(self._account, self._bucket, SWIFT, self._say)
             report = self._account.bucket_move(self._bucket, plan["to"], starts=True)
             self._check(report)
         return self._finish(report if arguments.no_wait else self._wait(report, plan["to"]))

@@ -9,7 +9,7 @@ import json
 import shlex
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 
@@ -18,7 +18,6 @@ from objstore.cli.tool import timestamp_argument, tool_main, tool_parser
 from objstore.cli.tools.replica_heads import head_replicas, result_lines
 from objstore.cluster.trust.live_traffic import LiveTraffic
 from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
 from objstore.core.entries import entry_id, entry_name, key_of
 from objstore.core.hashing import partition_of, suffix_of
 from objstore.core.names import quoted
@@ -50,7 +49,6 @@ class PartitionLocation:
     names: The account, container and object, as far as they were given.
     hash_hex: The hash of the name, or "" if no name was given.
     directory: The path below the drive. It ends at the partition if no name was given.
-    may_be_packed: Whether the policy has packed objects, whose directories do not exist.
     """
 
     names: tuple[str, ...]
@@ -60,7 +58,6 @@ class PartitionLocation:
     policy_index: int
     primaries: tuple[ReplicaLocation, ...]
     handoffs: tuple[ReplicaLocation, ...]
-    may_be_packed: bool = False
 
     @property
     def directory(self) -> str:
@@ -196,16 +193,7 @@ def _place(arguments: argparse.Namespace, path: Path, ring: Ring, names: tuple[s
         partition, hash_hex = arguments.partition, ""
         if not 0 <= partition < 1 << ring.part_power:
             raise CommandError(f"partition {partition}: {path} has 0 to {(1 << ring.part_power) - 1}", code=USAGE)
-    found = locate_partition(names, partition, hash_hex, kind, policy_index, ring, with_all_handoffs=arguments.all)
-    return replace(found, may_be_packed=kind == "object" and _packs(arguments.swift_dir or path.parent, policy_index))
-
-
-def _packs(swift_dir: Path, policy_index: int) -> bool:
-    try:
-        policy = load_cluster(swift_dir).policies.by_index(policy_index)
-    except ConfigError:  # The lookup of a partition needs only the ring.
-        return False
-    return policy is not None and policy.has_packed_objects
+    return locate_partition(names, partition, hash_hex, kind, policy_index, ring, with_all_handoffs=arguments.all)
 
 
 def locate_partition(
@@ -269,9 +257,9 @@ def lines(placed: PartitionLocation, query: str = "") -> list[str]:
             ),
         ]
     output += ["", "# Set DEVICE to that node's devices directory, e.g. export DEVICE=/srv/node"]
-    if placed.may_be_packed:
-        output.append("# This policy packs small objects, which have no directory and which ls cannot show.")
-    command = "objstore-object-info" if placed.may_be_packed and placed.names else "ls -lah"
+    if placed.kind == "object":
+        output.append("# Small objects are packed. They have no directory, so ls cannot show them.")
+    command = "objstore-object-info" if placed.kind == "object" and placed.names else "ls -lah"
     command += " ${DEVICE:-/srv/node}"
     output += [
         f'ssh {node.address[0]} "{command}/{node.name}/{placed.directory}"{mark and "  # Handoff"}'

@@ -41,13 +41,12 @@ from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
 from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.health.convergence import Convergence
-from objstore.cluster.local import engine_state, policy_state, traffic_settings
+from objstore.cluster.local import policy_state, process_state, traffic_settings
 from objstore.cluster.log_search.pages import LogQuery
 from objstore.cluster.log_search.reading import machine_page
 from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.rebalance.changes import AddDrives, RemoveNode, from_json
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.local_drives import PATH_MAX, LocalDrives
 from objstore.cluster.rebalance.member_changes import MemberChanges
 from objstore.cluster.rebalance.messages import change_of
@@ -166,7 +165,7 @@ class Agent:
         self._installed = InstalledRings(directory.etc, fs)
         self._admission = NodeAdmission(directory, membership, self._coordinator, self._tokens, clock)
         self._changes = MemberChanges(directory.etc, membership, self._coordinator)
-        self._steps = StepScheduler(self._coordinator, clock, ForeignNodes(directory.etc, at_once, clock.monotonic))
+        self._steps = StepScheduler(self._coordinator)
         self._keys = keys
         self._rotation = KeyRotation(
             keys, membership.node_id, self._revoke_tokens, lambda: self._admission.is_expecting, clock.monotonic
@@ -622,20 +621,15 @@ class Agent:
     def put_traffic(self, body: bytes) -> bytes:
         """Writes the TrafficSettings in the body to this node's swift.conf."""
         with self._changing_users:
-            traffic_settings.write_settings(self._directory.etc, traffic_settings.settings_of(body), self._fs)
+            traffic_settings.write_mode(self._directory.etc, traffic_settings.settings_of(body).mode, self._fs)
         return b""
 
-    def engines(self, _: bytes) -> bytes:
-        """Returns this node's EngineState."""
-        return engine_state.read_state(self._directory).to_json()
-
-    def put_engines(self, body: bytes) -> bytes:
-        """Makes this node enter the stages in the body, and returns its EngineState from before that."""
-        with self._changing_users:
-            return engine_state.enter_stages(self._directory, engine_state.stages_of(body), self._fs).to_json()
+    def processes(self, _: bytes) -> bytes:
+        """Returns this node's ProcessState."""
+        return process_state.read_state(self._directory).to_json()
 
     def put_policy(self, body: bytes) -> bytes:
-        """Takes the PolicyStep in the body, and returns this node's EngineState from before that."""
+        """Takes the PolicyStep in the body, and returns this node's ProcessState from before that."""
         with self._changing_users:
             return policy_state.take_step(self._directory, policy_state.policy_step_of(body), self._fs).to_json()
 

@@ -35,7 +35,7 @@ AGREED: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "reseller_prefix": ("AUTH", ("tempauth",)),
     **{
         key: (OwnSettings.keys()[key].metadata["default"], (OWN_SECTION,))
-        for key in ("consistency", "stored_format", "minio_grants", "drop_leading_slash")
+        for key in ("consistency", "minio_grants", "drop_leading_slash")
     },
 } | {key: (item.metadata["default"], (LIMITS_SECTION,)) for key, item in LimitSettings.keys().items()}
 """The default of each setting, and the components that read it. Users see the description in the first of them."""

@@ -3,17 +3,16 @@
 A node has converged at a ring version if its drives have proof for every partition that these rings assign to them:
 the sync state on the drive lists the partition as in sync, and a moving one also as arrived (replication/backfill.py).
 
-That proof does not cover what the node owes to others, such as Swift's nodes, which keep no sync state. The last pass
-of each of its replicators, and of its reconstructor if a policy is erasure-coded, must therefore also have:
+That proof does not cover what the node owes to others. The last pass of each of its replicators, and of its
+reconstructor if a policy is erasure-coded, must therefore also have:
 
 - begun after all the node's servers had loaded these rings, by the node's own clock;
 - covered all drives;
 - left no partition out of sync;
 - had no failures. A peer that is down, full or unmounted counts as a failure.
 
-There is one exception if all servers in the rings belong to nodes of the cluster: data that another drive did not
-store. That drive's own sync state shows whether it counts. A full drive would otherwise block the very move that frees
-its space, as soon as it has missed one write.
+The exception is data that another drive did not store. That drive's own sync state shows whether it counts. A full
+drive would otherwise block the very move that frees its space, as soon as it has missed one write.
 
 A record or a report that is missing or unreadable is not evidence.
 """
@@ -31,7 +30,7 @@ from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import RECON_KEY, scan_servers
 from objstore.cluster.state import members
 from objstore.cluster.state.node_state import LayoutReport
-from objstore.cluster.state.ring_manifest import FILE_NAME, RING_SUFFIX, InvalidManifest, read_manifest
+from objstore.cluster.state.ring_manifest import FILE_NAME, InvalidManifest, read_manifest
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT
@@ -40,10 +39,9 @@ from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
 from objstore.daemon import recon
 from objstore.daemon.pass_ import UNDELIVERED
-from objstore.ring.formats.ring_file import RingFileError, load_shared
+from objstore.ring.formats.ring_file import RingFileError
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
-from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 
 _WORKERS_MAX = 1000
@@ -94,7 +92,6 @@ class Convergence:
     def _is_since(self, since_s: float) -> bool:
         servers = {server.role: server for server in scan_servers(self.directory) if server.node == self.node}
         now_s, policies = self.clock.now().seconds, load_cluster(self.directory.etc).policies
-        has_undelivered = False
         for kind in STORAGE_KINDS:
             server = servers.get(f"{kind}-server")
             # If the servers read their rings from another directory, it is unknown when they received them.
@@ -103,17 +100,10 @@ class Convergence:
             cache = server.ini.pairs(DEFAULT).get(RECON_KEY, str(self.directory.cache(self.node)))
             found = recon.read(recon.recon_file(Path(cache), recon.DAEMONS))
             for daemon, directories in _repair_daemons(kind, policies).items():
-                jobs = clean_jobs(found, daemon, since_s, now_s, allows_undelivered=True)
+                jobs = clean_jobs(found, daemon, since_s, now_s)
                 if jobs is None or (not jobs and _has_partitions(drive_paths(server), directories)):
                     return False
-                has_undelivered |= clean_jobs(found, daemon, since_s, now_s) is None
-        return not (has_undelivered and self._has_foreign_servers())
-
-    def _has_foreign_servers(self) -> bool:
-        found = members.read(self.directory.etc)
-        known = {each.address for each in scan_servers(self.directory)} if found is None else found.server_addresses()
-        rings = map(load_shared, presence.matching(self.directory.etc, f"*{RING_SUFFIX}"))
-        return any((each.ip, each.port) not in known for ring in rings for each in ring.devices if each is not None)
+        return True
 
 
 def _repair_daemons(kind: str, policies: Policies) -> dict[str, list[str]]:
@@ -127,9 +117,7 @@ def _repair_daemons(kind: str, policies: Policies) -> dict[str, list[str]]:
     return daemons
 
 
-def clean_jobs(
-    entries: Mapping[str, Any], name: str, since_s: float, now_s: float, *, allows_undelivered: bool = False
-) -> int | None:
+def clean_jobs(entries: Mapping[str, Any], name: str, since_s: float, now_s: float) -> int | None:
     """Returns the number of jobs in the last passes of all of a daemon's processes, or None if any pass is not
     evidence.
 
@@ -142,18 +130,18 @@ def clean_jobs(
         if count is None or not 1 <= count <= _WORKERS_MAX:
             return None
         parts = [entries.get(f"{name} #{index}") for index in range(int(count))]
-    if not all(_is_good(part, since_s, now_s, allows_undelivered) for part in parts):
+    if not all(_is_good(part, since_s, now_s) for part in parts):
         return None
     return sum(int(_number(part, "jobs") or 0) for part in parts if isinstance(part, Mapping))
 
 
-def _is_good(entry: object, since_s: float, now_s: float, allows_undelivered: bool) -> bool:
+def _is_good(entry: object, since_s: float, now_s: float) -> bool:
     if not isinstance(entry, Mapping):
         return False
     started_s, counts = _number(entry, "started"), entry.get("counts")
     if isinstance(counts, Mapping) and counts.get(STALE_PARTITIONS):
         return False
-    allowed = (_number(counts, UNDELIVERED) or 0) if allows_undelivered and isinstance(counts, Mapping) else 0
+    allowed = (_number(counts, UNDELIVERED) or 0) if isinstance(counts, Mapping) else 0
     return (
         (entry.get("is_complete") is True or (allowed > 0 and "is_interrupted" not in entry))
         and entry.get("is_everything") is True

@@ -91,8 +91,8 @@ DRIVE_STEPS = {
     " is unmounted": "Mount the drive again, or mount a new one in its place.",
     "mounted in another drive's place": "Mount each drive at its own place, or restart the node with their paths: "
     "objstore up {directory} --drives PATH ...",
-    "it has packed objects": "Convert them: objstore engine --cluster {directory} files --policy {policy}",
     "lost the extended attributes": "Copy the drive again with its attributes, or see doc/operations/drives.md.",
+    "has not been converted": "Convert it: objstore upgrade --cluster {directory}",
     "has missed the upgrade": "Mount a new drive in its place. Only if no data is lost, you may empty this one.",
     " is refused": "Mount the right drive there.",
 }
@@ -162,8 +162,7 @@ def step_for(problem: HealthProblem, directory: str) -> str:
     fitting = (each for phrase, each in special if phrase.format(node=problem.node) in problem.text)
     step = next(fitting, STEPS.get(problem.what, ""))
     drive = shlex.quote(drive_of(problem) or "DRIVE")
-    policy = shlex.quote(problem.text.rpartition("--policy ")[2])
-    return step.format(directory=shlex.quote(directory), node=problem.node, drive=drive, policy=policy)
+    return step.format(directory=shlex.quote(directory), node=problem.node, drive=drive)
 
 
 def drive_of(problem: HealthProblem) -> str:
@@ -196,7 +195,7 @@ def cause_indexes(problems: Sequence[HealthProblem]) -> list[int]:
 def health_fields(problems: Sequence[HealthProblem], impact: RequestImpact) -> dict[str, str]:
     """Returns the fields `health` and `verdict` of a report.
 
-    Scripts and earlier releases know only three values of `verdict`, so it has the worst of them during an outage.
+    Scripts know only three values of `verdict`, so it has the worst of them during an outage.
     """
     if impact.state == "failing":
         return {"health": OUTAGE, "verdict": ClusterHealth.DATA_AT_RISK.value}

@@ -11,9 +11,6 @@ from pathlib import Path
 
 from objstore.cluster.health.rules import DriveSnapshot
 from objstore.cluster.local.drive_contents import partition_count
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
-from objstore.core.policy import FILE_ENGINE
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.daemon.audit_record import verification_of
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
@@ -23,7 +20,6 @@ from objstore.runtime.disk.damage_census import marked_hashes
 from objstore.runtime.disk.devices import is_mounted, lacks_inodes
 from objstore.runtime.disk.drive_layout import DIRECTORY as LAYOUT
 from objstore.runtime.disk.shared_space import SpacePool
-from objstore.storage.drive import DriveDirectories
 from objstore.storage.inspection import occupied_space
 from objstore.storage.quarantine import quarantined
 
@@ -84,18 +80,6 @@ def _labelled_s(path: Path) -> float | None:
         return os.stat(path / LABELS).st_mtime
     except OSError:
         return None
-
-
-def stranded_problem(path: Path, swift_dir: Path) -> str:
-    """Returns "cause; next step" if a drive has packed objects that the engine of their policy cannot read, or ""."""
-    with suppress(OSError, ConfigError):  # Other checks report these.
-        for policy in load_cluster(swift_dir).policies:
-            if policy.engine == FILE_ENGINE and DriveDirectories(str(path)).has_packed_records(policy.index):
-                return (
-                    f"it has packed objects of policy {policy.name}, whose engine is files; convert them with: "
-                    f"objstore engine --cluster DIR files --policy {policy.name}"
-                )
-    return ""
 
 
 def count_async_pendings(device: Path, bound: int = PENDING_COUNTED) -> tuple[int, bool, float | None]:

@@ -15,7 +15,6 @@ _ROLES = {
     "console": "the console",
     "agent": "the agent",
     "config": "the process that applies settings",
-    "converter": "the process that converts objects to another engine",
     "buckets": "the process that creates the first buckets",
     "daemons": "the process for background work",
     "steps": "the process that moves data between drives",

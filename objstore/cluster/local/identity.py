@@ -35,8 +35,13 @@ def places_of(server: ServerFile) -> LivePlaces:
     return LivePlaces(server.swift_dir, server.role.removesuffix("-server"), server.address)
 
 
-def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None) -> DriveGuard:
-    """Returns the guard of a storage server's drives. It writes labels through `fs`, and only reads if `fs` is None."""
+def drive_guard(
+    server: ServerFile, cluster: Cluster, fs: Fs | None = None, *, is_for_upgrade: bool = False
+) -> DriveGuard:
+    """Returns the guard of a storage server's drives. It writes labels through `fs`, and only reads if `fs` is None.
+
+    is_for_upgrade: It accepts a drive that has yet to be converted.
+    """
     return DriveGuard(
         server.devices,
         cluster_id(cluster.secrets),
@@ -45,7 +50,7 @@ def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None) -> D
         stripped_file=stripped_file,
         fs=fs,
         other_node=partial(_other_node, server),
-        old_copy=partial(_old_copy, server, cluster),
+        old_copy=partial(_old_copy, server, cluster, is_for_upgrade),
     )
 
 
@@ -56,12 +61,17 @@ def sync_states(server: ServerFile, cluster: Cluster, cache: Path) -> list[SyncS
     return [SyncStateStore(server.devices, cache, each, SystemClock()) for each in datadirs.get(server.role, ())]
 
 
-def _old_copy(server: ServerFile, cluster: Cluster, drive: Path) -> str:
+def _old_copy(server: ServerFile, cluster: Cluster, is_for_upgrade: bool, drive: Path) -> str:
     """Raises OSError."""
     if _has_missed_upgrade(server, drive, cluster):
         return (
             f"the drive at {drive} is not used and is left unchanged, because it has missed the upgrade and could "
             "bring back versions in their old form"
+        )
+    if not is_for_upgrade and format_mark.is_old(drive):
+        return (
+            f"the drive at {drive} is not used, because it has not been converted from the format of Swift or of an "
+            "earlier release; run: objstore upgrade"
         )
     if not any(states.is_old_copy(drive.name) for states in sync_states(server, cluster, server.recon_cache)):
         return ""

@@ -4,12 +4,18 @@ A server refuses requests for a policy that it does not know. A new policy there
 deprecated, so that no client can choose it. It is offered to clients once all processes of all nodes have loaded it.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
 
 from objstore.cluster.ini_editor import IniEditor
-from objstore.cluster.local.engine_settings import EngineStage, policy_sections
-from objstore.core.policy import ErasureScheme, Policies, Policy
+from objstore.config.cluster import ENGINE_KEY, PACKED_MODULE, POLICY_SECTION
+from objstore.core.policy import LEGACY_NAME, ErasureScheme, Policies, Policy
+from objstore.runtime.disk.fs import Fs
 
+ENGINE_LINES = f"# Do not edit the next line. It keeps release 0.1 from starting.\n{ENGINE_KEY} = {PACKED_MODULE}\n"
+_LOCK = ".policy.lock"
+_LOCK_TIMEOUT_S = 5.0
 _PENDING = "# Clients cannot choose this policy until all nodes know it. To finish, repeat: objstore policy add"
 _ERASURE = """\
 # Never change the scheme, because stored objects could no longer be read.
@@ -19,6 +25,27 @@ ec_num_data_fragments = {scheme.data_fragments}
 ec_num_parity_fragments = {scheme.parity_fragments}
 ec_object_segment_size = {scheme.segment_size}
 """
+
+
+@contextmanager
+def swift_conf_lock(etc: Path, fs: Fs) -> Iterator[None]:
+    """Excludes other commands and the agent from the policies. Raises LockTimeout.
+
+    The lock file is removed, because they may run as different users.
+    """
+    path = str(etc / _LOCK)
+    with fs.lock(path, _LOCK_TIMEOUT_S):
+        try:
+            yield
+        finally:
+            fs.unlink(path)
+
+
+def policy_sections(editor: IniEditor) -> dict[int, str]:
+    """Returns the sections of the policies by index. A file without any gets the section of its implicit policy."""
+    if not any(map(POLICY_SECTION.fullmatch, editor.sections)):
+        editor.add("storage-policy:0", f"name = {LEGACY_NAME}\ndefault = yes")
+    return {int(found["index"]): name for name in editor.sections if (found := POLICY_SECTION.fullmatch(name))}
 
 
 def erasure_lines(scheme: ErasureScheme | None) -> str:
@@ -33,7 +60,7 @@ def with_pending_policy(text: str, known: Policies, policy: Policy) -> str:
     *_, last = policy_sections(editor).values()
     editor.add_section(section, after=last)
     lines = f"name = {policy.name}\n{_PENDING}\ndeprecated = yes\n"
-    editor.add(section, lines + erasure_lines(policy.erasure) + EngineStage(policy.engine).lines())
+    editor.add(section, lines + erasure_lines(policy.erasure) + ENGINE_LINES)
     return str(editor)
 
 

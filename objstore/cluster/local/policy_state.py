@@ -15,8 +15,7 @@ from dataclasses import asdict, dataclass, replace
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.ini_editor import read_text
 from objstore.cluster.local import policy_settings
-from objstore.cluster.local.engine_settings import swift_conf_lock
-from objstore.cluster.local.engine_state import EngineState, read_state, reload_with
+from objstore.cluster.local.process_state import ProcessState, read_state, reload_with
 from objstore.cluster.local.servers import recon_directories, scan_servers
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.cluster import FILE_NAME, load_cluster
@@ -26,7 +25,6 @@ from objstore.core.policy import (
     CLASS_NAME,
     EC_TYPES,
     ERASURE_CODING,
-    OFFERED_ENGINES,
     POLICY_NAME,
     REPLICATION,
     ErasureScheme,
@@ -59,7 +57,7 @@ class PolicyStep:
 
     def to_json(self) -> bytes:
         scheme = self.policy.erasure
-        fields = {"step": self.step, "index": self.policy.index, "name": self.policy.name, "engine": self.policy.engine}
+        fields = {"step": self.step, "index": self.policy.index, "name": self.policy.name}
         fields["classes"] = " ".join(self.policy.storage_classes)
         return json.dumps(fields if scheme is None else {**fields, "erasure": asdict(scheme)}).encode()
 
@@ -67,29 +65,28 @@ class PolicyStep:
 def policy_step_of(body: bytes) -> PolicyStep:
     """Parses the output of PolicyStep.to_json(). Raises BadFields."""
     fields = Fields.parse(body, "policy")
-    step, name, engine = fields.text("step"), fields.text("name"), fields.text("engine")
-    is_valid = step in (OFFER, DEFAULT, CLASSES) or (step in (CHECK, INTRODUCE) and engine in OFFERED_ENGINES)
-    if not is_valid or not POLICY_NAME.fullmatch(name):
-        raise BadFields(f"policy: cannot {step!r:.40} a policy {name!r:.80} with the engine {engine!r:.40}")
+    step, name = fields.text("step"), fields.text("name")
+    if step not in (CHECK, INTRODUCE, OFFER, DEFAULT, CLASSES) or not POLICY_NAME.fullmatch(name):
+        raise BadFields(f"policy: cannot {step!r:.40} a policy {name!r:.80}")
     scheme = _scheme_of(fields.object("erasure")) if "erasure" in fields else None
-    classes = tuple(fields.text("classes", _CLASSES_LENGTH_MAX).split()) if fields.plain().get("classes") else ()
+    classes = tuple(fields.text("classes", _CLASSES_LENGTH_MAX).split())
     if not all(map(CLASS_NAME.fullmatch, classes)):
         raise BadFields(f"policy: {' '.join(classes)!r:.80} are not names of storage classes")
-    policy = new_policy(fields.number("index"), name, scheme, engine)
+    policy = new_policy(fields.number("index"), name, scheme)
     return PolicyStep(step, replace(policy, storage_classes=classes))
 
 
-def new_policy(index: int, name: str, scheme: ErasureScheme | None, engine: str) -> Policy:
-    return Policy(index, name, policy_type=ERASURE_CODING if scheme else REPLICATION, engine=engine, erasure=scheme)
+def new_policy(index: int, name: str, scheme: ErasureScheme | None) -> Policy:
+    return Policy(index, name, policy_type=ERASURE_CODING if scheme else REPLICATION, erasure=scheme)
 
 
-def take_step(directory: ClusterDirectory, wanted: PolicyStep, fs: Fs) -> EngineState:
+def take_step(directory: ClusterDirectory, wanted: PolicyStep, fs: Fs) -> ProcessState:
     """Takes a step, and returns the state before the reload, whose processes are being replaced.
 
-    Raises PolicyRefused, EngineChangeRefused, LockTimeout, RingFileError, ConfigError or OSError.
+    Raises PolicyRefused, ReloadRefused, LockTimeout, RingFileError, ConfigError or OSError.
     """
     etc, policy = directory.etc, wanted.policy
-    with swift_conf_lock(etc, fs):
+    with policy_settings.swift_conf_lock(etc, fs):
         before, known, text = read_state(directory), load_cluster(etc).policies, read_text(etc / FILE_NAME)
         if policy.erasure is not None and (reason := unavailable_reason(policy.erasure)):
             raise PolicyRefused(reason)

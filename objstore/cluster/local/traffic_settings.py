@@ -16,7 +16,7 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.cluster.trust.rsync_access import SECRETS_FILE, write_access
-from objstore.config.cluster import EXEMPT_KEY, FILE_NAME, OWN_SECTION, TRAFFIC_KEY, load_cluster
+from objstore.config.cluster import FILE_NAME, OWN_SECTION, TRAFFIC_KEY, load_cluster
 from objstore.config.server import ADMIT_ALL, networks
 from objstore.core.addresses import is_loopback
 from objstore.core.traffic import HostNetwork, TrafficMode
@@ -34,20 +34,17 @@ class TrafficSettings:
     """
 
     mode: TrafficMode
-    exempt: tuple[HostNetwork, ...] = ()
     guests: tuple[HostNetwork, ...] = ()
 
     def to_json(self) -> bytes:
-        lists = {"exempt": networks_text(self.exempt), "guests": networks_text(self.guests)}
-        return json.dumps({"mode": self.mode, **lists}).encode()
+        return json.dumps({"mode": self.mode, "guests": networks_text(self.guests)}).encode()
 
 
 def settings_of(body: bytes) -> TrafficSettings:
     """Parses the output of to_json(). Raises BadFields."""
     fields = Fields.parse(body, "traffic")
     try:
-        lists = [networks.parse(fields.text(name, TEXT_MAX)) for name in ("exempt", "guests")]
-        return TrafficSettings(TrafficMode(fields.text("mode")), *lists)
+        return TrafficSettings(TrafficMode(fields.text("mode")), networks.parse(fields.text("guests", TEXT_MAX)))
     except ValueError as error:
         raise BadFields(f"traffic: {error}") from None
 
@@ -64,14 +61,16 @@ def read_settings(directory: ClusterDirectory) -> TrafficSettings:
         if server.node != PROXY_NODE:
             is_open = server.settings.admit == ADMIT_ALL and not is_loopback(server.address[0])
             guests |= dict.fromkeys(networks.parse(_EVERY_ADDRESS) if is_open else server.settings.admit_hosts)
-    return TrafficSettings(cluster.traffic, cluster.unauthenticated_hosts, tuple(guests))
+    return TrafficSettings(cluster.traffic, tuple(guests))
 
 
-def write_settings(etc: Path, settings: TrafficSettings, fs: Fs) -> None:
+def write_mode(etc: Path, mode: TrafficMode, fs: Fs) -> None:
     """Changes swift.conf and the access files of rsync. Raises KeyFileError, ConfigError or OSError."""
-    if settings.mode is not TrafficMode.OPEN:
+    if mode is not TrafficMode.OPEN:
         ClusterKeyStore(etc, fs)
-    replace_swift_conf(etc, with_settings(read_text(etc / FILE_NAME), settings), fs)
+    editor = IniEditor(read_text(etc / FILE_NAME))
+    editor.set(OWN_SECTION, TRAFFIC_KEY, mode)
+    replace_swift_conf(etc, str(editor), fs)
     write_access(etc, read_policy(etc), fs)
     give_to_owner(etc / SECRETS_FILE, (etc / FILE_NAME).stat())
 
@@ -90,17 +89,3 @@ def give_to_owner(path: Path, of_swift_conf: os.stat_result) -> None:
     """Gives a file the owner of swift.conf, so that the servers can still read it after root has run the command."""
     with suppress(PermissionError, FileNotFoundError):
         os.chown(path, of_swift_conf.st_uid, of_swift_conf.st_gid)
-
-
-def with_settings(text: str, settings: TrafficSettings) -> str:
-    """Returns the text of swift.conf with these settings. Defaults are left out, because earlier releases refuse the
-    keys."""
-    editor = IniEditor(text)
-    mode = "" if settings.mode is TrafficMode.OPEN else settings.mode
-    for key, value in ((TRAFFIC_KEY, mode), (EXEMPT_KEY, networks_text(settings.exempt))):
-        if value:
-            editor.set(OWN_SECTION, key, value)
-        else:
-            editor.remove(OWN_SECTION, key)
-    editor.remove_section_if_empty(OWN_SECTION)
-    return str(editor)

@@ -1,37 +1,33 @@
-"""A storage policy as the operator specifies it: NAME[:SCHEME[:ENGINE]], such as gold:3 or cold:4+2:files. Pure."""
+"""A storage policy as the operator specifies it: NAME[:SCHEME], such as gold:3 or cold:4+2. Pure."""
 
 import re
 from typing import NamedTuple
 
 from objstore.cluster.policies.guarantees import Scheme, scheme_text
-from objstore.core.policy import OFFERED_ENGINES, ErasureScheme
+from objstore.core.policy import ErasureScheme
 
 _FRAGMENTS = re.compile(r"([0-9]{1,30})\+([0-9]{1,30})")
 
 
 class PolicyDefinition(NamedTuple):
-    """`scheme` is None and `engine` is "" where the operator has left the choice to the cluster."""
+    """`scheme` is None where the operator has left the choice to the cluster."""
 
     name: str
     scheme: Scheme | None
-    engine: str
 
     @classmethod
     def parse(cls, text: str) -> PolicyDefinition:
         """Raises ValueError with a message that begins with the text. The name is checked when swift.conf is read."""
-        name, has_scheme, rest = text.partition(":")
-        scheme, has_engine, engine = rest.partition(":")
+        name, has_scheme, scheme = text.partition(":")
         try:
             if _FRAGMENTS.fullmatch(name):
                 raise ValueError(f"expected a name before the scheme, as in cold:{text}")
-            if has_engine and engine not in OFFERED_ENGINES:
-                raise ValueError(f"expected one of the engines {', '.join(OFFERED_ENGINES)}")
-            return cls(name, parse_scheme(scheme) if has_scheme else None, engine)
+            return cls(name, parse_scheme(scheme) if has_scheme else None)
         except ValueError as error:
             raise ValueError(f"{text}: {error}") from None
 
     def __str__(self) -> str:
-        return ":".join(filter(None, (self.name, "" if self.scheme is None else scheme_text(self.scheme), self.engine)))
+        return self.name if self.scheme is None else f"{self.name}:{scheme_text(self.scheme)}"
 
 
 def parse_scheme(text: str) -> Scheme:

@@ -48,15 +48,16 @@ from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
 from objstore.ring.builder.state import RingBuilder
+from objstore.ring.formats.ring_file import load_shared
 from objstore.ring.model import Move, Ring
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.net.listen import Address
 
 LOCK_TIMEOUT_S = 15.0
 MIN_PART_HOURS = 1
 _TICKS_PER_S = 100_000
-_HOUR_S = 3600
 _RELEASED = (
     "{count} old replicas of the last step leave their quorums; a partition whose new replica is not in sync yet then "
     "needs all its other replicas (objstore status lists such drives)"
@@ -308,16 +309,11 @@ class RingCoordinator:
         """Raises the error that go_on() would raise, without changing anything."""
         self._next_step(expected_version)
 
-    def unproven_wait_s(self, *, is_from_now: bool = False) -> int:
-        """Returns the seconds until min_part_hours, but at least an hour, have passed since the last move in any ring.
-
-        A step waits this long if there is no evidence that the earlier moves are complete. With `is_from_now`, the last
-        move is taken to be now.
-        """
+    def servers(self) -> set[Address]:
+        """Returns the addresses of the storage servers in the rings."""
         with self._opened():
-            builders = [self._store.builder(name) for name in self._store.builder_names()]
-        now_s = self._now_s()
-        return max((_hours_left_s(builder, now_s, is_from_now=is_from_now) for builder in builders), default=0)
+            rings = [load_shared(self._store.ring_path(name)) for name in self._store.ring_names()]
+        return {(device.ip, device.port) for ring in rings for device in ring.devices if device is not None}
 
     def rebuild_from_rings(self, min_part_hours: int = MIN_PART_HOURS) -> RingSet:
         """Recreates the builders that are missing or do not match their rings from the ring files, and keeps the
@@ -508,10 +504,3 @@ def _check_own(snapshot: _Snapshot) -> None:
 def _check_unedited(builders: Mapping[str, RingBuilder]) -> None:
     if by_hand := [name for name, builder in builders.items() if builder.is_changed]:
         raise ChangeRefused(f"{', '.join(by_hand)}: the builder was changed by hand and not rebalanced")
-
-
-def _hours_left_s(builder: RingBuilder, now_s: int, *, is_from_now: bool) -> int:
-    if builder.last_moves is None:
-        return 0
-    passed_s = 0 if is_from_now else max(0, now_s - builder.last_moves_epoch_s)
-    return max(0, max(builder.min_part_hours, 1) * _HOUR_S - passed_s)

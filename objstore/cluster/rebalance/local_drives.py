@@ -23,7 +23,7 @@ from objstore.cluster.rebalance.new_drive_place import DrivePlace, NodeDrivePlac
 from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.cluster.rebalance.usage import measure_usage
 from objstore.cluster.setup import drive_weights, linked_drives
-from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data, check_unused, engine_features
+from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data, check_unused
 from objstore.cluster.setup.init import InitError, check_directory, check_not_minios
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.cluster.strict_json import Fields
@@ -35,7 +35,7 @@ from objstore.ring.identity.places import Places
 from objstore.ring.model import Ring
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA, is_mounted
-from objstore.runtime.disk.features import OF_NEW_PLACES
+from objstore.runtime.disk.features import OF_NEW_PLACES, OF_PACKED_ENGINE
 from objstore.runtime.disk.fs import Fs
 
 PATH_MAX = 4096
@@ -151,7 +151,7 @@ class LocalDrives:
     def _check_contents(self, place: DrivePlace, may_have_data: bool) -> None:
         cluster, data = load_cluster(self._server().swift_dir), place.data
         is_blank = place.is_linked and not presence.lexists(data)
-        check_directory(data.parent if is_blank else data, Fs(), (*OF_NEW_PLACES, *engine_features(cluster.policies)))
+        check_directory(data.parent if is_blank else data, Fs(), (*OF_NEW_PLACES, *OF_PACKED_ENGINE))
         if is_blank:
             data.mkdir(mode=0o700)
         check_data(NodeDrives(data.parent, (data.name,), is_mounted=False), cluster.secrets)

@@ -16,7 +16,6 @@ from objstore.cluster.health.convergence import Convergence
 from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.rebalance.changes import NodeAddress
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.node_addresses import of_servers
 from objstore.cluster.rebalance.steps import StepScheduler
 from objstore.cluster.state.node_state import ClusterView, ObservedNode
@@ -42,9 +41,7 @@ class LocalStepScheduler:
         self._fs = fs or Fs()
         self._clock = clock or SystemClock()
         self._coordinator = RingCoordinator(directory.etc, self._fs, self._clock)
-        self._steps = StepScheduler(
-            self._coordinator, self._clock, ForeignNodes(directory.etc, at_once, self._clock.monotonic)
-        )
+        self._steps = StepScheduler(self._coordinator)
 
     def go_on(self) -> bool:
         """Applies the next step if it is due, and returns whether the rings changed."""

@@ -10,7 +10,6 @@ from pathlib import Path
 
 from objstore.cluster.ini_editor import read_text
 from objstore.cluster.local import policy_settings
-from objstore.cluster.local.engine_settings import swift_conf_lock
 from objstore.cluster.local.policy_state import PolicyRefused, new_policy, same_policy
 from objstore.cluster.local.traffic_settings import replace_swift_conf
 from objstore.cluster.policies.advice import refusal_with_advice
@@ -39,7 +38,7 @@ def create_policy(
 
     Raises PolicyRefused, ConfigError, and the errors of RingCoordinator.
     """
-    with swift_conf_lock(etc, fs):
+    with policy_settings.swift_conf_lock(etc, fs):
         known = load_cluster(etc).policies
         policy = checked_policy(etc, known, wanted, own)
         if known.by_index(policy.index) is None:
@@ -64,16 +63,13 @@ def checked_policy(etc: Path, known: Policies, wanted: PolicyDefinition, drives:
         raise PolicyRefused(f"{wanted.name!r:.80}: expected a name of letters, digits and dashes, except {LEGACY_NAME}")
     if wanted.scheme is None:
         raise PolicyRefused(f"{wanted.name}: expected a scheme, as in {wanted.name}:4+2 or {wanted.name}:3")
-    engine = wanted.engine or known.default.convert_to or known.default.engine
     scheme, replicas = erasure_of(wanted.scheme), ring_replicas(wanted.scheme)
-    policy = new_policy(_free_index(etc, known), wanted.name, scheme, engine)
+    policy = new_policy(_free_index(etc, known), wanted.name, scheme)
     devices = policy_devices(etc, known, wanted.name, drives)
     if (own := same_policy(known, policy)) is not None:
         found = load(etc / f"{own.ring_name}.ring.gz").replica_count
-        if abs(found - replicas) > 0.01 or wanted.engine not in ("", own.engine):
-            raise PolicyRefused(
-                f"the policy {own.name} exists with other replicas or another engine; choose another name"
-            )
+        if abs(found - replicas) > 0.01:
+            raise PolicyRefused(f"the policy {own.name} exists with other replicas; choose another name")
         return own
     if scheme is not None and (refusal := refusal_with_advice(scheme, devices)):
         raise PolicyRefused(refusal)

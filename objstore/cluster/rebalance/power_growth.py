@@ -66,8 +66,6 @@ def _chosen_rings(change: RaisePower, builders: Mapping[str, RingBuilder], polic
             known = ", ".join(each.name for each in chosen)
             raise ChangeRefused(f"{change.policy}: expected the name of a policy ({known})")
         chosen = [policy]
-    if converting := [policy.name for policy in chosen if policy.convert_to]:
-        raise ChangeRefused(f"the policy {converting[0]} is changing its engine; wait until that has finished")
     names = [*DATABASES, *(policy.ring_name for policy in chosen)]
     if missing := [name for name in names if name not in builders]:
         raise ChangeRefused(

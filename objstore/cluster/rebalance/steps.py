@@ -3,12 +3,8 @@
 The coordinator's agent calls this module after every round, and local_steps.py calls it if all nodes are on one
 machine. The next step starts only when every member has the current rings and has since reported convergence
 (cluster/health/convergence.py). A replica therefore never starts to move while another replica of its partition is
-moving, however long that takes. A member that does not report blocks the step and is named in the status. `objstore
-ring continue` then continues manually.
-
-Servers in the rings that belong to no member, such as Swift's, cannot block a step forever. While they report different
-rings (foreign_nodes.py), the step waits. After that, the usual operating rule for such clusters applies in addition to
-the members' reports: the step waits for min_part_hours, and at least an hour.
+moving, however long that takes. A member that does not report, or a server in the rings that belongs to no member,
+blocks the step and is named in the status. `objstore ring continue` then continues manually.
 
 Only a requested change has automatic steps. A manual change to the rings or builders ends them.
 
@@ -27,12 +23,10 @@ from collections.abc import Set as AbstractSet
 
 from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.state.ring_manifest import RingManifest
 from objstore.consistency.quorum import majority
 from objstore.ring.model import Ring
-from objstore.runtime.clock import Clock
 from objstore.runtime.net.listen import Address, format_address
 
 NAMED_MAX = 5
@@ -49,12 +43,9 @@ class StepScheduler:
     In the methods, `known` has the addresses of the storage servers whose nodes report their state in `facts`.
     """
 
-    def __init__(self, holder: RingCoordinator, clock: Clock, foreign: ForeignNodes) -> None:
+    def __init__(self, holder: RingCoordinator) -> None:
         self._coordinator = holder
-        self._clock = clock
-        self._foreign = foreign
         self._refused: tuple[int, str] = (0, "")
-        self._due: tuple[int, float] = (-1, 0.0)
 
     def text(self, facts: ClusterView, known: AbstractSet[Address]) -> str:
         """Describes what the next step is waiting for, or returns "" if there is no next step."""
@@ -87,7 +78,7 @@ class StepScheduler:
 
     def _power_waits(self, manifest: RingManifest, facts: ClusterView, known: AbstractSet[Address]) -> list[str]:
         """Returns the nodes and drives for which the next step of a growing power waits."""
-        waiting = [f"{format_address(each)} (not a member)" for each in self._foreign.among(known, manifest.version)]
+        waiting = self._non_members(known)
         running = [node for node in facts.nodes if not _is_down(node)]
         if len(running) < majority(len(facts.nodes)):
             waiting.append("a majority of the nodes")
@@ -129,17 +120,9 @@ class StepScheduler:
     def _waiting_text(
         self, subject: str, manifest: RingManifest, facts: ClusterView, known: AbstractSet[Address]
     ) -> str:
-        behind = [f"{format_address(each)} (has other rings)" for each in self._foreign.behind(known, manifest.version)]
-        waiting = [*_waiting_for(facts, manifest.version), *behind]
+        waiting = [*_waiting_for(facts, manifest.version), *self._non_members(known)]
         if waiting:
             return f"{subject} when replication has finished; waiting for: {_named(waiting)}{_cause(facts)}"
-        wait_s = self._wait_s(known, manifest.version)
-        if wait_s > 0:
-            foreign = _named(list(map(format_address, self._foreign.among(known, manifest.version))))
-            return (
-                f"{subject} in {-(-wait_s // 60):.0f} min, when min_part_hours (at least an hour) have passed, "
-                f"because progress is unknown at {foreign} (not a member)"
-            )
         return f"{subject} now"
 
     def foreseen(self, facts: ClusterView, known: AbstractSet[Address]) -> str:
@@ -198,19 +181,10 @@ class StepScheduler:
         version = manifest.version
         if facts.version != version:
             return False
-        return not any(_waiting_for(facts, version)) and self._wait_s(known, version) <= 0
+        return not any(_waiting_for(facts, version)) and not self._non_members(known)
 
-    def _wait_s(self, known: AbstractSet[Address], version: int) -> float:
-        """Returns the seconds still to wait for foreign nodes, which report no convergence, or 0 if there are none."""
-        if not self._foreign.among(known, version):
-            return 0.0
-        now_s = self._clock.now().seconds
-        if self._foreign.behind(known, version):
-            # The server's data starts to move only when it receives the rings.
-            self._due = version, now_s + self._coordinator.unproven_wait_s(is_from_now=True)
-        elif self._due[0] != version:
-            self._due = version, now_s + self._coordinator.unproven_wait_s()
-        return self._due[1] - now_s
+    def _non_members(self, known: AbstractSet[Address]) -> list[str]:
+        return [f"{format_address(each)} (not a member)" for each in sorted(self._coordinator.servers() - known)]
 
 
 def _waiting_for(facts: ClusterView, version: int) -> Iterator[str]:

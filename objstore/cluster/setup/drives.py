@@ -6,7 +6,7 @@ cluster is changed.
 """
 
 import os
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,11 +15,9 @@ from objstore.cluster.setup.init import InitError, check_directory
 from objstore.config.comments import has_comment
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
-from objstore.core.policy import Policy
 from objstore.ring.identity.drive_label import COPY_PATH, DriveLabel, foreign_label, read_labels
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_safe_name
-from objstore.runtime.disk.features import OF_PACKED_ENGINE, FileSystemFeature
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.identity import cluster_id
 
@@ -86,11 +84,6 @@ def prepare_drives(paths: Sequence[Path], fs: Fs) -> NodeDrives:
         bare = root / names[mounted.index(False)]
         raise DriveError(f"{bare}: nothing is mounted there, although other drives are mount points; mount it first")
     return NodeDrives(root, names, all(mounted))
-
-
-def engine_features(policies: Iterable[Policy]) -> tuple[FileSystemFeature, ...]:
-    """Returns the features of a file system that the engines of these policies need."""
-    return OF_PACKED_ENGINE if any(policy.has_packed_objects for policy in policies) else ()
 
 
 def check_data(drives: NodeDrives, secrets: HashSecrets) -> None:

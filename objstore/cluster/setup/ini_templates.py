@@ -8,13 +8,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from objstore.cluster.directory import STORAGE_KINDS
-from objstore.cluster.local.engine_settings import EngineStage
-from objstore.cluster.local.policy_settings import erasure_lines
+from objstore.cluster.local.policy_settings import ENGINE_LINES, erasure_lines
 from objstore.config.cluster import STEPS_KEY, steps_text
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.config.filters import default_pipeline, filters_of
-from objstore.core.policy import PACKED_ENGINE, ErasureScheme
-from objstore.core.stored_formats import LATEST_FORMAT
+from objstore.core.policy import ErasureScheme
 from objstore.core.upgrade_steps import ALL_STEPS
 
 _WIDTH = 96
@@ -121,11 +119,6 @@ consistency = strong
 cluster_traffic = {traffic}
 """
 
-_STORED_FORMAT = """\
-# Buckets keep their versions in the native format. With 6, databases have checksums.
-# Do not edit either line: run objstore config set DIR NAME=VALUE, which first checks that no bucket depends on it.
-stored_format = {}
-"""
 
 STEPS_COMMENT = "# Do not edit the next line. It also keeps earlier releases from starting."
 
@@ -155,24 +148,20 @@ def swift_conf(
     suffix: str,
     policy_names: Sequence[str],
     encrypts_traffic: bool = False,
-    engines: Sequence[str] = (),
     schemes: Sequence[ErasureScheme | None] = (),
 ) -> str:
     """Returns the text of swift.conf.
 
     policy_names: The names in index order. The first policy is the default.
-    engines: The storage engine of each policy. If it is empty, all policies use Swift's layout.
     schemes: The erasure coding scheme of each policy, or None. If it is empty, all policies are replicated.
     """
     text = _SWIFT_CONF.format(pointer=_pointer("swift"), prefix=prefix, suffix=suffix)
     for index, name in enumerate(policy_names):
         text += _POLICY.format(index=index, name=name, default="yes" if index == 0 else "no")
         text += erasure_lines(schemes[index]) if schemes else ""
-        text += EngineStage(engines[index]).lines() if engines else ""
+        text += ENGINE_LINES
     text += _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
     text += f"{STEPS_COMMENT}\n{STEPS_KEY} = {steps_text(ALL_STEPS)}\n"
-    if PACKED_ENGINE in engines:
-        text += _STORED_FORMAT.format(LATEST_FORMAT)
     return text
 
 

@@ -26,7 +26,7 @@ from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.processors import usable_cores
 from objstore.config.server import ServerSettings
 from objstore.consistency.fault_tolerance import database_replicas_for
-from objstore.core.policy import PACKED_ENGINE, ErasureScheme
+from objstore.core.policy import ErasureScheme
 from objstore.erasure.library import unavailable_reason
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.disk import presence
@@ -55,14 +55,13 @@ class InitError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class PolicyPlan:
-    """A storage policy of the new cluster; its index is its position. An empty `engine` selects the cluster's.
+    """A storage policy of the new cluster; its index is its position.
 
     With an `erasure` scheme, `replicas` is its number of fragments.
     """
 
     name: str
     replicas: float
-    engine: str = ""
     erasure: ErasureScheme | None = None
 
 
@@ -75,7 +74,6 @@ class InitPlan:
     gets (port_blocks.py).
     drives: The name and the data directory of each drive of the only node. If it is empty, the data is stored in DIR.
     has_rsync: Whether the replicators use rsync, which requires a daemon.
-    engine: The storage engine of the policies that name none.
     replaces_minio: Whether the cluster gets those of MinIO's behaviours that are safe only in a new one.
     """
 
@@ -91,7 +89,6 @@ class InitPlan:
     has_rsync: bool = True
     encrypts_traffic: bool = False
     shares_processes: bool = False
-    engine: str = PACKED_ENGINE
     replaces_minio: bool = False
 
     @property
@@ -104,9 +101,8 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, fs: Fs) -> Admin:
     assert not directory.exists, "never overwrite a cluster"
     check_directory(directory.root, fs)
     check_plan(plan)
-    if any((policy.engine or plan.engine) == PACKED_ENGINE for policy in plan.all_policies):
-        for place in [data for _, data in plan.drives] or [directory.root]:
-            check_directory(place, fs, OF_PACKED_ENGINE)
+    for place in [data for _, data in plan.drives] or [directory.root]:
+        check_directory(place, fs, OF_PACKED_ENGINE)
     admin = first_admin()
     draft = directory.root / ".init"
     shutil.rmtree(draft, ignore_errors=True)
@@ -229,9 +225,8 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
     """
     policy_names = [policy.name for policy in plan.all_policies]
     prefix, suffix = (secrets.token_hex(_SECRET_BYTES) for _ in range(2))
-    engines = [policy.engine or plan.engine for policy in plan.all_policies]
     schemes = [policy.erasure for policy in plan.all_policies]
-    text = ini_templates.swift_conf(prefix, suffix, policy_names, plan.encrypts_traffic, engines, schemes)
+    text = ini_templates.swift_conf(prefix, suffix, policy_names, plan.encrypts_traffic, schemes)
     if plan.replaces_minio:
         text += ini_templates.MINIO_SWITCHES
     write_new(etc / "swift.conf", text, 0o600)

@@ -31,7 +31,7 @@ from objstore.cluster.health.availability import (
 )
 from objstore.cluster.health.backfill import BackfillCounter
 from objstore.cluster.health.diagnosis import request_impact
-from objstore.cluster.health.drive_state import inspect_drive, stranded_problem
+from objstore.cluster.health.drive_state import inspect_drive
 from objstore.cluster.health.rules import (
     ClusterSnapshot,
     DaemonSnapshot,
@@ -407,8 +407,6 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
         if (is_mounted(path) or not mount_check) and (problem := drive_problem(guards, path.name)):
             return DriveSnapshot(node, path.name, f"refused: {problem}")
         fact = inspect_drive(node, path, mount_check, may_estimate=True)
-        if not fact.problem and (problem := stranded_problem(path, files[0].swift_dir)):
-            return DriveSnapshot(node, path.name, f"refused: {problem}")
         sets = list(BackfillCounter(cache, SystemClock()).stale_sets(files, rings, path.name))
         stale = (
             StaleReplicas(ring, device.id, tuple(nlargest(STALE_LISTED, map(int, own))))

@@ -93,7 +93,7 @@ def _greet(plain: socket.socket, address: Address, traffic: TrafficSource, deadl
     headers = read_response(plain, peer, deadline_s, _BODY_MAX).headers
     if reason := other_protocol(headers):
         raise ChannelError(reason)
-    if CHALLENGE not in headers and REFUSED not in headers and not policy.requires_proof(address[0]):
+    if CHALLENGE not in headers and REFUSED not in headers and not policy.mode.requires_key:
         return plain
     agreement = accept_challenge(headers.get(CHALLENGE, ""), hello, policy.keys)
     if agreement is None:

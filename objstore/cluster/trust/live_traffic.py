@@ -29,14 +29,14 @@ def read_policy(swift_dir: Path) -> TrafficPolicy:
         key = ClusterKeyStore(swift_dir, Fs()).current
     except KeyFileError as error:
         if cluster.traffic is TrafficMode.OPEN:
-            return TrafficPolicy(cluster.traffic, (), cluster.unauthenticated_hosts)
+            return TrafficPolicy(cluster.traffic)
         expected = "the same cluster key on every node"
         problem = ConfigProblem(
             str(swift_dir / FILE_NAME), OWN_SECTION, TRAFFIC_KEY, cluster.traffic, expected, str(error)
         )
         raise ConfigError([problem]) from None
     keys = key.accepted[::-1] if key.phase is RotationPhase.ANNOUNCED else key.accepted
-    return TrafficPolicy(cluster.traffic, keys, cluster.unauthenticated_hosts)
+    return TrafficPolicy(cluster.traffic, keys)
 
 
 class LiveTraffic:

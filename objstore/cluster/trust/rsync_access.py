@@ -35,12 +35,10 @@ def update_secrets(etc: Path, keys: Iterable[bytes], fs: Fs) -> None:
 def access_text(policy: TrafficPolicy, secrets_file: Path) -> str:
     if not policy.mode.requires_key:
         return _TITLE
-    if requires_password(policy):
-        # With strict modes, a daemon that runs as root would refuse the file of the user who runs the servers.
-        return (
-            f"{_TITLE}hosts allow = *\nauth users = {USER_PREFIX}*\nsecrets file = {secrets_file}\nstrict modes = no\n"
-        )
-    return f"{_TITLE}hosts allow = {' '.join(map(str, policy.exempt))}\nhosts deny = *\n"
+    if not requires_password(policy):
+        return f"{_TITLE}hosts allow = \nhosts deny = *\n"
+    # With strict modes, a daemon that runs as root would refuse the file of the user who runs the servers.
+    return f"{_TITLE}hosts allow = *\nauth users = {USER_PREFIX}*\nsecrets file = {secrets_file}\nstrict modes = no\n"
 
 
 def _write_secrets(etc: Path, keys: Iterable[bytes], fs: Fs) -> None:
