@@ -62,7 +62,7 @@ from objstore.core.info import ObjectInfo
 from objstore.core.names import RESERVED, text_of, wsgi_of
 from objstore.core.object_tags import stored_tags
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import is_plain_time, version_name, versions_container
+from objstore.core.version_names import is_plain_time
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import (
     ACCESS_REASON,
@@ -429,11 +429,8 @@ class Evaluation:
             return ()
         if RESERVED in environ["PATH_INFO"]:
             stored = self._object()
-        elif info.for_key(key).has_entries:  # The request has not reached the name of its version yet.
+        else:  # The request has not reached the name of its version yet.
             stored = infos.object(environ, account, bucket, entry_name(key, Timestamp.parse(own_id)))
-        else:
-            name = version_name(key, Timestamp.parse(own_id))
-            stored = infos.object(environ, account, versions_container(bucket), name)
         if stored.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
             raise _Unavailable
         return (imported, own_id) if (imported := imported_id(stored.headers)) else ()

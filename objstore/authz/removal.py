@@ -109,7 +109,7 @@ class SnapshotRule:
     """Keeps the versions that a snapshot contains. Snapshots end with their account, so the reaper is exempt."""
 
     def guards(self, account: str, container: str, info: ContainerInfo) -> bool:
-        return info.has_snapshots and (info.has_entries or container.startswith(VERSIONS_PREFIX))
+        return info.has_snapshots and (info.has_versions or container.startswith(VERSIONS_PREFIX))
 
     def objection(self, removal: ObjectRemoval) -> str | None:
         if removal.environ is None or _has_been_moved(removal):
@@ -183,10 +183,10 @@ def expected_refusal(write: Environ, rules: Sequence[RemovalRule] = RULES) -> Re
         return None
     infos: InfoService = write[INFO]
     names = path.account, path.container, path.obj
-    info = infos.container(write, *names[:2]).for_key(path.obj)
+    info = infos.container(write, *names[:2])
     if is_unavailable(info):
         return page(HTTPStatus.SERVICE_UNAVAILABLE)
-    if not is_guarded(*names[:2], info) or (info.has_entries and info.keeps_versions and not names_entry(path.obj)):
+    if not is_guarded(*names[:2], info) or (info.has_versions and info.keeps_versions and not names_entry(path.obj)):
         return None
     stored = infos.stored_object(write, *names)
     if not is_success(stored.status):

@@ -49,7 +49,7 @@ def _refusal(
     environ: Environ, names: tuple[str, str, str], info: ContainerInfo, is_harmless: Callable[[Mapping[str, str]], bool]
 ) -> Response | None:
     account, container, name = names
-    if info.has_entries and not names_entry(name):
+    if info.has_versions and not names_entry(name):
         name = null_name(name)
     try:
         stored = stored_headers(environ, account, container, name) if info.has_snapshots else {}

@@ -54,13 +54,13 @@ def snapshot_objection(
     if bucket != container:
         key, version_id = parse_version_name(key) or (key, "")
         states = {version_id, plain_state(headers.get(NULL_WRITTEN, version_id))}
-    elif info.has_entries:
-        # A conversion may have turned a pinned version into the null entry, or the reverse.
+    elif info.has_versions:
+        # The upgrade may have turned a pinned version into the null entry, or the reverse.
         at = entry_id(key) or headers.get(NULL_WRITTEN) or timestamp_in(headers, WRITTEN).normal
         key, states = key_of(key), {at, plain_state(at), *(() if entry_id(key) else states)}
     # A key is pinned before it changes, so the pins are read last.
     shown = stored_headers(environ, account, bucket, key)
-    current = shown[_SHOWN_ID] if info.has_entries and shown.get(_SHOWN_ID, NULL) != NULL else state_of(shown)
+    current = shown[_SHOWN_ID] if info.has_versions and shown.get(_SHOWN_ID, NULL) != NULL else state_of(shown)
     pins = KeyPins.load(
         stored_headers(environ, account, snapshots_container(bucket), RESERVED + key).get("content-type", "")
     )

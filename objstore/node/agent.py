@@ -20,8 +20,6 @@ from objstore.admin.reports.request_history import day_report
 from objstore.admin.reports.stored_buckets import buckets_report
 from objstore.admin.reports.stored_totals import totals_report
 from objstore.admin.usage import usage_report
-from objstore.admin.users import token_keys
-from objstore.admin.users.propagation import apply_access_keys, apply_user_change
 from objstore.cluster.activity.node_records import NodeRecords
 from objstore.cluster.activity.pages import node_response
 from objstore.cluster.agent import service
@@ -123,9 +121,6 @@ def _prepare(directory: ClusterDirectory) -> tuple[_Rounds, service.Agent, ssl.S
             directory,
             call_with_timeout,
             wake=rounds.wake,
-            users=partial(apply_user_change, directory) if directory.has_proxy else None,
-            token_keys=partial(token_keys.apply_key_change, directory) if directory.has_proxy else None,
-            access_keys=partial(apply_access_keys, directory) if directory.has_proxy else None,
             reports={
                 "status": partial(peer_report, directory),
                 "requests": partial(day_report, directory),

@@ -43,8 +43,6 @@ def _require_all_drives(state: CheckState) -> None:
         raise AcceptanceRefused(
             f"no loss can be accepted while {label} does not respond, because it may have a copy: {reason}"
         )
-    if state.without_markers:
-        raise AcceptanceRefused(f"no loss can be accepted while Swift serves {state.without_markers[0]}")
 
 
 def accept_losses(

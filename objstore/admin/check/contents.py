@@ -58,7 +58,7 @@ def _audit(
 ) -> Iterator[Sequence[str]]:
     """Yields the damage and the miscount of each replica, unless the drive falls silent."""
     call = partial(context.drives.call, drive, CheckOperation.AUDIT, response_s=_AUDIT_S, repairs=repairs)
-    while paths and drive in context.listings.auditing_drives:
+    while paths:
         results = call(paths=paths, is_thorough=bool(context.options.read_share))
         yield from results or ()
         paths = paths[len(results) :] if results else ()
@@ -164,5 +164,5 @@ def _of_majority[T](values: Collection[T], replica_count: int) -> T | None:
 
 
 def _correct(context: CheckContext, operation: CheckOperation, calls: Mapping[RingDrive, Mapping[str, Any]]) -> None:
-    for drive in calls.keys() & context.listings.auditing_drives:
-        context.drives.call(drive, operation, **calls[drive])
+    for drive, arguments in calls.items():
+        context.drives.call(drive, operation, **arguments)

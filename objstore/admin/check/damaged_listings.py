@@ -79,7 +79,7 @@ def note_damaged_listing(context: CheckContext, path: str, root: str) -> None:
 def _inspect(context: CheckContext, path: str, *, is_late: bool) -> None:
     """Lets the drives restore the settings from their second copies, and notes what they have then."""
     drives, spool = context.drives, context.spool
-    asked = filter(drives.knows_markers, drives.of_ring(database_ring(path)))
+    asked = drives.of_ring(database_ring(path))
     hash_hex, repairs = drives.hash_of(path), context.options.repairs
     reads = spool.value("SELECT 1 FROM markers WHERE hash = ?", hash_hex) is None
     call = partial(drives.call, operation=CheckOperation.INSPECT, hash_hex=hash_hex, reads=reads, repairs=repairs)

@@ -28,7 +28,6 @@ from objstore.wire.request import OF_A_DAEMON
 
 ACCOUNT_RING, CONTAINER_RING = "account", "container"
 RESPONSE_S = 60.0
-UNSUPPORTED = "its server runs Swift, which does not support the check"
 _PING_S, _CONNECT_S = 10.0, 5.0
 _RETRY_PAUSES_S = (0.5, 2.0, 5.0)
 """They cover the restart of a server."""
@@ -50,10 +49,7 @@ class RingDrive(NamedTuple):
 class ClusterDrives:
     """`silent` has the reason for each silent drive, by its label. The constructor raises RingFileError."""
 
-    def __init__(
-        self, cluster: Cluster, silent: dict[str, str], node_names: NodeNames, without_markers: Collection[str] = ()
-    ) -> None:
-        self._without_markers = without_markers
+    def __init__(self, cluster: Cluster, silent: dict[str, str], node_names: NodeNames) -> None:
         self.unidentified: Collection[Sequence[str]] = ()
         self._stale: dict[str, dict[RingDrive, set[int]]] = {}
         self._node_names = node_names
@@ -103,9 +99,6 @@ class ClusterDrives:
     def count_silent(self, drives: Iterable[RingDrive]) -> int:
         return sum(drive.label in self.silent for drive in drives) if self.silent else 0
 
-    def knows_markers(self, drive: RingDrive) -> bool:
-        return drive.label not in self._without_markers
-
     # Sync states (consistency/sync_state.py). They are read when they are first needed.
 
     def stale_members(self, name: str, hash_hex: str) -> list[RingDrive]:
@@ -139,7 +132,7 @@ class ClusterDrives:
             return {each for each in assigned if drive.id not in ring.moves.get(each, ())} - set(in_sync)
 
         if name not in self._stale:
-            self._stale[name] = self.each(filter(self.knows_markers, self.of_ring(name)), read)
+            self._stale[name] = self.each(self.of_ring(name), read)
         return self._stale[name]
 
     def _being_filled(self, name: str) -> list[tuple[RingDrive, set[int]]]:
@@ -232,8 +225,6 @@ def ring_of_datadir(datadir: str) -> str:
 
 
 def _reason_of(status: int) -> str:
-    if status == HTTPStatus.METHOD_NOT_ALLOWED:
-        return UNSUPPORTED
     if status == HTTPStatus.INSUFFICIENT_STORAGE:
         return "the drive is not mounted, or cannot be read; see objstore status"
     return f"its server responded with status {status}; see the server's log"

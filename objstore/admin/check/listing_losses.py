@@ -288,7 +288,7 @@ class _DamagedListing:
         drives, bounds = self.context.drives, self.root.bounds_of(settings.path)
         root, limits = (self.root.path, bounds[1:]) if bounds else ("", ())
         call = partial(drives.call, operation=CheckOperation.RECREATE, settings=settings, root=root, bounds=limits)
-        return drives.each(filter(drives.knows_markers, some), call)
+        return drives.each(some, call)
 
     def _read(self, path: str) -> ListingState:
         return self.context.listings.states([path])[path]

@@ -10,11 +10,11 @@ from functools import cached_property
 from itertools import starmap
 from typing import Any, NamedTuple
 
-from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, ClusterDrives, RingDrive, database_ring
+from objstore.admin.check.drives import ClusterDrives, RingDrive, database_ring
 from objstore.consistency.quorum import majority
 from objstore.core.bucket_move import MOVE_HEADER, parse_move
 from objstore.core.entry_bounds import routing_name
-from objstore.wire.check import AUDITS, CheckOperation, DatabaseDescription, ListedRow, RowContents
+from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow, RowContents
 from objstore.wire.shard_range import IN_USE
 
 PAGE_ROWS = 10_000
@@ -133,22 +133,6 @@ class ListingReader:
 
     drives: ClusterDrives
 
-    @cached_property
-    def auditing_drives(self) -> Collection[RingDrive]:
-        """The drives whose servers can audit a database, and send and correct the contents of its rows."""
-        pings = self.drives.each(self._every_drive, lambda drive: self.drives.call(drive, CheckOperation.PING))
-        return {drive for drive, reply in pings.items() if AUDITS in reply}
-
-    @cached_property
-    def _row_operation(self) -> CheckOperation:
-        auditing, silent = self.auditing_drives, self.drives.silent
-        is_known = all(drive in auditing or drive.label in silent for drive in self._every_drive)
-        return CheckOperation.CONTENTS if is_known else CheckOperation.ROWS
-
-    @property
-    def _every_drive(self) -> list[RingDrive]:
-        return [*self.drives.of_ring(ACCOUNT_RING), *self.drives.of_ring(CONTAINER_RING)]
-
     def members(self, path: str) -> list[RingDrive]:
         return self.drives.members(database_ring(path), self.drives.hash_of(path))
 
@@ -165,7 +149,7 @@ class ListingReader:
         asked = {(state.path, name, name + "\0", PAGE_ROWS): state.replicas for state, name in names}
         return {
             query[:2]: {drive: list(starmap(ListedRow, page[0])) for drive, page in pages.items() if page}
-            for query, pages in self.drives.scatter(self._row_operation, "queries", asked).items()
+            for query, pages in self.drives.scatter(CheckOperation.CONTENTS, "queries", asked).items()
         }
 
     def page(
@@ -173,7 +157,7 @@ class ListingReader:
     ) -> tuple[ReplicaRows, str | None]:
         """Returns the rows of the same range of names from each replica, and the name at which more follow."""
         query = path, first, end, PAGE_ROWS
-        pages = self.drives.scatter(self._row_operation, "queries", {query: replicas})[query]
+        pages = self.drives.scatter(CheckOperation.CONTENTS, "queries", {query: replicas})[query]
         following = min((page[1] for page in pages.values() if page and page[1] is not None), default=None)
         return {
             drive: [row for row in starmap(ListedRow, page[0]) if following is None or row.name < following]

@@ -41,7 +41,7 @@ class SettingsProposal(NamedTuple):
 def salvaged_settings(context: CheckContext, datadir: str, hash_hex: str) -> DatabaseSettings | None:
     """Returns the settings in the quarantined files of a database on all drives: the most recent readable ones."""
     drives = context.drives
-    asked = filter(drives.knows_markers, drives.of_ring(ring_of_datadir(datadir)))
+    asked = drives.of_ring(ring_of_datadir(datadir))
     results = drives.each(asked, lambda drive: drives.call(drive, CheckOperation.SALVAGE, hash_hex=hash_hex))
     found = [DatabaseSettings(*each) for some in results.values() for each in some]
 

@@ -36,7 +36,7 @@ class DriveMarkers(NamedTuple):
 def scan_markers(context: CheckContext) -> Iterator[StepProgress]:
     """Lists the markers of each drive once, although up to three servers use it."""
     drives, mounts = context.drives, context.state.mounts
-    usable = [each for each in drives.all() if drives.knows_markers(each) and each.label not in drives.silent]
+    usable = [each for each in drives.all() if each.label not in drives.silent]
     in_rings = {(mounts[each.label], each.ring): each for each in usable if each.label in mounts}
     by_mount = {mount: each for (mount, _), each in in_rings.items()}
     cursors = context.state.cursor or {mount: [] for mount in by_mount}
@@ -82,7 +82,7 @@ def read_markers(context: CheckContext, datadir: str, hashes: Sequence[str]) -> 
     for start in range(0, len(hashes), _HASHES_AT_ONCE):
         some = hashes[start : start + _HASHES_AT_ONCE]
         results = drives.each(
-            filter(drives.knows_markers, sorted(asked)),
+            sorted(asked),
             partial(drives.call, operation=CheckOperation.MARKERS_OF, datadir=datadir, hashes=some),
         )
         for drive, by_hash in results.items():
@@ -113,7 +113,6 @@ def _change(context: CheckContext, operation: CheckOperation, markers: Iterable[
     return [
         context.drives.call(each.drive, operation, datadir=each.datadir, items=[(each.hash_hex, each.names)])
         for each in markers
-        if context.drives.knows_markers(each.drive)
     ]
 
 

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Sequence
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import ObjectCopies
 from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, RESPONSE_S, RingDrive
-from objstore.core import uploads
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
@@ -64,8 +63,6 @@ def row_for(copies: ObjectCopies, path: str) -> ContainerUpdate:
         return row
     assert found is not None, "only an object with intact metadata is listed again"
     size, content_type, etag, *times = found.row
-    if uploads.is_upload_manifest(container, found.headers):
-        size = 0  # A server of release 0.5 reports the length of the manifest.
     typed_at, posted_at = (each and Timestamp.parse(each) for each in times)
     return ContainerUpdate("PUT", *row[1:6], size, content_type, etag, typed_at, posted_at)
 

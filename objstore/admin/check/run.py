@@ -110,7 +110,7 @@ def context_of(
     cluster: Cluster, options: CheckOptions, state: CheckState, spool: CheckSpool, node_names: NodeNames | None
 ) -> CheckContext:
     """The caller closes the client of its drives. Raises RingFileError."""
-    drives = ClusterDrives(cluster, state.silent, node_names or {}, state.without_markers)
+    drives = ClusterDrives(cluster, state.silent, node_names or {})
     return CheckContext(options, state, spool, drives, SystemClock())
 
 

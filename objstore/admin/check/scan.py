@@ -26,7 +26,7 @@ from objstore.admin.check.subjects import subject_of
 from objstore.core.policy import Policy
 from objstore.core.timestamp import Timestamp
 from objstore.storage.drive_space import FileUse
-from objstore.wire.check import KNOWS_MARKERS, PAGE_ITEMS_MAX, CheckOperation, DatabaseDescription
+from objstore.wire.check import PAGE_ITEMS_MAX, CheckOperation, DatabaseDescription
 
 HOLDINGS_AT_ONCE = 30_000
 """The holdings of all drives that are in memory together."""
@@ -53,8 +53,6 @@ def contact_drives(context: CheckContext) -> Iterator[StepProgress]:
     for drive, reply in drives.each(drives.all(), lambda each: drives.call(each, CheckOperation.PING)).items():
         state.mounts[drive.label] = f"{drives.location(drive).device.ip}:{reply['path']}"
         state.expiry_queue = reply.get("expiry_queue", state.expiry_queue)
-        if KNOWS_MARKERS not in reply and drive.label not in state.without_markers:
-            state.without_markers.append(drive.label)
     yield StepProgress()
 
 
@@ -65,15 +63,13 @@ def scan_databases(context: CheckContext) -> Iterator[StepProgress]:
     drives = context.drives
     every = [*drives.of_ring(ACCOUNT_RING), *drives.of_ring(CONTAINER_RING)]
     cursors = context.state.cursor or {drive.label: [] for drive in every}
-    auditing = context.listings.auditing_drives
 
     def read(drive: RingDrive) -> bool:
         page = drives.call(drive, CheckOperation.DATABASES, first=cursors[drive.label], limit=DATABASES_AT_ONCE)
         found, cursors[drive.label] = page or ((), None)
         rows = ((DatabaseDescription(*each).path, json.dumps(drive), json.dumps(each)) for each in found)
         context.spool.run_many("INSERT OR REPLACE INTO replicas VALUES (?, ?, ?)", rows)
-        if drive in auditing:
-            audit_replicas(context, drive, (DatabaseDescription(*each) for each in found))
+        audit_replicas(context, drive, (DatabaseDescription(*each) for each in found))
         return True
 
     while drives.each([drive for drive in every if cursors.get(drive.label) is not None], read):

@@ -85,7 +85,6 @@ class CheckState:
     silent: The reason for each silent drive, by its label.
     counts: The numbers of the things that were checked.
     used_bytes: The space outside live objects, by the key of its SpaceUse.
-    without_markers: The labels of the drives whose servers run a release that knows no damage markers.
     unidentified: The ring and the label of each drive whose lost writes only the listings can identify.
     scans_drives: Whether all objects on the drives are read, and not only the listed ones.
     """
@@ -101,7 +100,6 @@ class CheckState:
     silent: dict[str, str] = field(default_factory=dict)
     counts: dict[str, int] = field(default_factory=dict)
     used_bytes: dict[str, int] = field(default_factory=dict)
-    without_markers: list[str] = field(default_factory=list)
     unidentified: list[Sequence[str]] = field(default_factory=list)
     scans_drives: bool = True
 

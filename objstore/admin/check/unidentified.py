@@ -56,7 +56,7 @@ def identify_losses(context: CheckContext) -> Iterator[StepProgress]:
                 for rows in _agreed_rows(context, listing):
                     _mark_lost(context, policy, partitions, {f"{listing.root}/{each.name}": each for each in rows})
                     yield StepProgress()
-        if is_complete and not drives.silent and not context.state.without_markers:
+        if is_complete and not drives.silent:
             end_markers(context, markers)
 
 
@@ -109,7 +109,7 @@ def _agreed_rows(context: CheckContext, listing: ListingState) -> Iterator[list[
     needed = majority(drives.replica_count(CONTAINER_RING, drives.hash_of(listing.path)))
     while True:
         query = listing.path, first, PAGE_ROWS
-        asked = {query: filter(drives.knows_markers, listing.replicas)}
+        asked = {query: listing.replicas}
         pages = drives.scatter(CheckOperation.ROW_TIMES, "queries", asked)[query].values()
         last = min((page[-1][0] for page in pages if len(page) == PAGE_ROWS), default=None)
         counts = Counter(RowTimes(*row) for page in pages for row in page if last is None or row[0] <= last)

@@ -1,7 +1,7 @@
 """Users, access keys, token keys and root secrets as entries of the cluster's configuration.
 
 Unlike a setting, a credential is never specific to one node. A node therefore publishes the lines that were edited in
-its files, whether by a command, by hand, or on request of a node of an earlier release.
+its files, whether by a command or by hand.
 """
 
 import enum

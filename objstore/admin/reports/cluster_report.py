@@ -139,7 +139,6 @@ def merge_reports(
         found = [_unless_relieved(finding, giving, relief) for finding in found]
     reasons = [finding.reason for finding in found]
     writable = _missing_copies(directory, lost | read_only, stale) if read_only else ()
-    # A node of an earlier release does not list its full drives, but has been probed unless the cluster is large.
     impact = request_impact(
         reasons,
         copies,
@@ -162,7 +161,7 @@ def merge_reports(
         "releases": {node["name"]: str(node.get("release", "")) for node in nodes},
         "totals": {
             **_totals(nodes, others.problems.keys(), down, set(mine.get("late", ()))),
-            "drives_silent": sum(report.number("drives_silent") for report in reports if "drives_silent" in report),
+            "drives_silent": sum(report.number("drives_silent") for report in reports),
         },
         **policy_status(directory, lost, stale, repair, disks, is_upper_bound=is_upper_bound, is_changing=is_changing),
         "shared_disks": shared_disk_rows(probed, is_complete=not (lost or others.problems or is_upper_bound)),
@@ -217,7 +216,7 @@ def _ring_change(mine: Mapping[str, Any]) -> RingChange | None:
 
 def _verification(directory: ClusterDirectory, here: Fields, others: NodeResponses[Fields]) -> VerificationSummary:
     """Combines the reports. A member without one is unknown, whether it was silent or could not be asked."""
-    parts = [verification_in(report, [name]) for name, report in (("this machine", here), *others.good.items())]
+    parts = [verification_in(report) for report in (here, *others.good.values())]
     reported = {*others.good, *(node.text("name") for node in here.objects("nodes", NODES_MAX))}
     try:
         members = read_members(directory.etc)
@@ -267,13 +266,13 @@ def _totals(nodes: Sequence[Mapping[str, Any]], silent: Set[str], down: Set[str]
 
 def _latest(reports: Sequence[Fields], key: str, *subject: str) -> list[Mapping[str, Any]]:
     """Returns the latest row about each subject. A node that has handed the work over leaves an older one."""
-    rows = [each.plain() for report in reports if key in report for each in report.objects(key, _LIST_MAX)]
+    rows = [each.plain() for report in reports for each in report.objects(key, _LIST_MAX)]
     rows.sort(key=itemgetter(*subject, "reported_s"))
     return list({itemgetter(*subject)(row): row for row in rows}.values())
 
 
 def validate_report(report: Fields) -> Fields:
-    """Validates the report of another node, which may run a different release. Raises BadFields."""
+    """Validates the report of another node. Raises BadFields."""
     list(_reasons(report))
     for node in report.objects("nodes", NODES_MAX):
         node.text("name")
@@ -290,9 +289,8 @@ def validate_report(report: Fields) -> Fields:
     list(_stale(report))
     list(disks_in(report))
     list(_progress(report))
-    verification_in(report, ())
-    if "drives_silent" in report:
-        report.number("drives_silent")
+    verification_in(report)
+    report.number("drives_silent")
     return report
 
 
@@ -328,8 +326,8 @@ def _missing_copies(
 
 
 def _stale(report: Fields) -> Iterator[StaleReplicas]:
-    """Yields nothing for a report of an earlier release. Raises BadFields."""
-    for each in report.objects("stale", _LIST_MAX) if "stale" in report else ():
+    """Raises BadFields."""
+    for each in report.objects("stale", _LIST_MAX):
         partitions = each.plain().get("partitions")
         if not isinstance(partitions, list) or any(type(partition) is not int for partition in partitions):
             raise BadFields("stale: partitions: expected a list of numbers")
@@ -337,7 +335,7 @@ def _stale(report: Fields) -> Iterator[StaleReplicas]:
 
 
 def _progress(report: Fields) -> Iterator[tuple[tuple[str, str], FillProgress]]:
-    """Yields nothing for a report of an earlier release. Raises BadFields."""
+    """Raises BadFields."""
     for node in report.objects("nodes", NODES_MAX):
         for drive in node.objects("drives", _LIST_MAX):
             if drive.plain().get("progress") is not None:
@@ -345,8 +343,8 @@ def _progress(report: Fields) -> Iterator[tuple[tuple[str, str], FillProgress]]:
 
 
 def _places(report: Fields, key: str) -> Iterator[DrivePlace]:
-    """Yields nothing for a key that the report's release does not have. Raises BadFields."""
-    for each in report.objects(key, _LIST_MAX) if key in report else ():
+    """Raises BadFields."""
+    for each in report.objects(key, _LIST_MAX):
         yield (each.text("ip"), each.number("port")), each.text("drive")
 
 

@@ -195,7 +195,7 @@ def _drives(
 def _daemon(row: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the start, duration and failures of a daemon's last pass.
 
-    A row from another release may lack some fields.
+    The row of a daemon that has not finished a pass lacks some fields.
     """
     return {
         "name": row["daemon"],

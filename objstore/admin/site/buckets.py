@@ -3,7 +3,7 @@
 import math
 import re
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -15,7 +15,7 @@ from objstore.core.account_names import short_account
 from objstore.core.entries import HAS_ENTRIES, null_name
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.names import RESERVED
-from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
+from objstore.core.object_lock import BUCKET_LOCK
 from objstore.core.site import BUCKET_ID, HAS_VERSIONS, followed_headers
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import hidden_container
@@ -153,15 +153,11 @@ class BucketItems:
             if (claimed := self._names.claim({}, bucket, account)) is None:
                 raise SiteError("its name cannot be claimed now")
             owner = claimed
-        if HAS_VERSIONS not in after:
-            headers |= {_ENTRIES: ""} if HAS_VERSIONS in headers and info.has_entries else {}
-        elif self._takes_entries(info, named.index if named and placed else None):
+        if HAS_VERSIONS in after:
             headers.pop(HAS_VERSIONS, None)
-            headers |= {} if info.has_entries else {_ENTRIES: "true"}
-        elif headers.keys() & {HAS_VERSIONS, _LOCK, ID_FIELD}:
-            locked = {_SYSMETA + VERSIONS_LOCKED: "true"} if _LOCK in after else {}
-            exists = _checked(store.proxy.infos.container_now({}, account, versions_container(bucket))).exists
-            store.send("PUT", f"{account}/{versions_container(bucket)}", locked if exists else locked | placed)
+            headers |= {} if info.has_versions else {_ENTRIES: "true"}
+        elif HAS_VERSIONS in headers and info.has_versions:
+            headers |= {_ENTRIES: ""}
         if not info.exists:
             headers |= placed | {_SYSMETA + _RECEIVED: self.standby_period}
         store.send("POST" if info.exists else "PUT", f"{account}/{bucket}", headers)
@@ -169,15 +165,6 @@ class BucketItems:
             raise AppliedDifferently(
                 f"S3 clients find the bucket of {owner} under its name at this site; rename one of them"
             )
-
-    def _takes_entries(self, info: ContainerInfo, new_policy_index: int | None) -> bool:
-        """Returns whether a bucket's versions have the native format at this site, or are to get it."""
-        if info.has_versions:
-            return info.has_entries and not info.sysmeta.get("versions-container")  # A conversion may need both.
-        indexes: Sequence[int | None] = [info.policy_index if info.exists else new_policy_index]
-        if info.move is not None and info.is_moving:
-            indexes = info.move.policies
-        return all(map(self._store.proxy.infos.keeps_entries, indexes))
 
     def _remove(self, account: str, bucket: str, before_s: float, *, is_replaced: bool) -> bool:
         """Deletes the objects that the other site had. Returns whether none remain.
@@ -197,13 +184,14 @@ class BucketItems:
     def _purge(self, container: str, before_s: float) -> bool:
         purge, infos = partial(self._purge_object, before_s), self._store.proxy.infos
         info = _checked(green.in_hub(partial(infos.container_now, {}, *container.split("/"))))
-        has_entries = info.has_entries or info.conversion is not None
-        pages, is_empty = self._store.client.pages(f"/v1/{container}", is_of_versions=has_entries), True
+        if info.has_links:
+            raise SiteError("the upgrade has not converted its versions")
+        pages, is_empty = self._store.client.pages(f"/v1/{container}", is_of_versions=info.has_versions), True
         while page := green.in_hub(lambda: next(pages, None)):
             for start in range(0, len(page.rows), 100):
                 self._keep_lease()
                 names = [row["name"] for row in page.rows[start : start + 100]]
-                names = [null_name(name) if has_entries and RESERVED not in name else name for name in names]
+                names = [null_name(name) if info.has_versions and RESERVED not in name else name for name in names]
                 paths = [f"{container}/{name}" for name in names]
                 is_empty &= all(green.in_hub(partial(bounded_map, _REMOVED_AT_ONCE, purge, paths)))
         return is_empty

@@ -8,7 +8,6 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 from typing import Protocol
 
 from objstore.admin import journal
@@ -17,14 +16,12 @@ from objstore.admin.users import token_keys
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.iam_users import IamUser, read_iam_users
 from objstore.admin.users.lookup import read_iam_directory
-from objstore.admin.users.propagation import send_access_keys, send_user
 from objstore.admin.users.removals import removed_users
 from objstore.admin.users.shared_edit import EditOutcome, edit_everywhere
 from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, UserFile
 from objstore.authz.iam.directory import IamDirectory
-from objstore.cluster.agent.client import CoordinatorClient, is_multi_node
+from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.state.members import ClusterMember
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
@@ -178,7 +175,7 @@ class LocalUsers:
     def remove(self, account: str, name: str) -> list[str]:
         """Removes a user.
 
-        In a multi-machine cluster the user need not exist here, since a node of an earlier release may still have it.
+        In a multi-machine cluster the user need not exist here, since the file of another node may still have it.
         """
 
         def edit() -> None:
@@ -203,7 +200,7 @@ class LocalUsers:
             keys.check_user(identity)
             keys.put(pair)
 
-        outcome = edit_everywhere(self.directory, self.author, edit, partial(send_access_keys, [pair]))
+        outcome = edit_everywhere(self.directory, self.author, edit)
         words = [*(["--name", name] if name else []), *(["--expires", pair.until] if pair.until else [])]
         journal.note(self.directory, self.author, "user", "add-key", identity, *words)
         return pair, self._reported(outcome, "push", identity)
@@ -220,7 +217,7 @@ class LocalUsers:
             keys.put(revoked[0])
 
         revoked: list[KeyPair] = []
-        outcome = edit_everywhere(self.directory, self.author, edit, partial(send_access_keys, revoked))
+        outcome = edit_everywhere(self.directory, self.author, edit)
         journal.note(self.directory, self.author, "user", "revoke-key", key_id)
         return self._reported(outcome, "push", revoked[0].identity)
 
@@ -232,17 +229,10 @@ class LocalUsers:
         identity = f"{account}:{name}"
         is_user = self._keys().has_user(identity) or not self._keys().lines(identity)
 
-        def send(client: CoordinatorClient, node: ClusterMember) -> None:
-            if is_user:
-                send_user(self.directory, account, name, client, node)
-            send_access_keys(self._keys().lines(identity), client, node)
-
         options = {pair.option for pair in self._keys().lines(identity)}
         names = [each for each in NodeFiles(self.directory).credentials().values if each.partition(".")[2] in options]
         names += [_entry_name(account, name)] * is_user
-        outcome = edit_everywhere(
-            self.directory, self.author, lambda: is_user and self.find(account, name), send, names
-        )
+        outcome = edit_everywhere(self.directory, self.author, lambda: is_user and self.find(account, name), names)
         return self._reported(outcome, "push", identity)
 
     def rotate_tokens(self, *, drop_old: bool) -> list[str]:
@@ -250,9 +240,8 @@ class LocalUsers:
 
     def _edit_user(self, edit: Callable[[], object], account: str, name: str, action: str, *words: str) -> list[str]:
         """Changes a user's line. It is stored even if it is unchanged here, so that a command can be repeated."""
-        send = partial(send_user, self.directory, account, name)
         names, is_checked = [_entry_name(account, name)], self.keeps_administrator and action in ("groups", "remove")
-        outcome = edit_everywhere(self.directory, self.author, edit, send, names, reads_all_users=is_checked)
+        outcome = edit_everywhere(self.directory, self.author, edit, names, reads_all_users=is_checked)
         journal.note(self.directory, self.author, "user", action, f"{account}:{name}", *words)
         return self._reported(outcome, "remove" if action == "remove" else "push", f"{account}:{name}")
 

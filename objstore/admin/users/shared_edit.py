@@ -5,15 +5,12 @@ from dataclasses import dataclass
 
 from objstore.admin.configuration.credentials import applicable_edits
 from objstore.admin.configuration.replica import ConfigReplica, locked_replica, self_correcting, send_to_others
-from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.users.removals import retire_removed
 from objstore.admin.users.user_file import TEMPAUTH, UserError, locked
-from objstore.cluster.agent.client import CoordinatorClient, is_multi_node
-from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S
+from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.state.members import ClusterMember
 from objstore.core.errors import DomainError
 from objstore.middleware.auth.tempauth.users import PREFIXES
 from objstore.proxy.register import RegisterUnavailable
@@ -24,9 +21,6 @@ _UNSTORED = (
     "the cluster's configuration cannot be stored now; this node adds the change when it can, unless another node "
     "has changed the same user or key by then"
 )
-
-LineSender = Callable[[CoordinatorClient, ClusterMember], None]
-"""Sends an edit to a node of release 0.3 (propagation.py)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +47,6 @@ def edit_everywhere(
     directory: ClusterDirectory,
     author: str,
     edit: Callable[[], object],
-    send_lines: LineSender,
     names: Collection[str] = (),
     *,
     reads_all_users: bool = False,
@@ -80,27 +73,15 @@ def edit_everywhere(
                 retire_removed(directory)
         replies, problems = send_to_others(directory, config, unstored=unstored)
         pending = set() if unstored else self_correcting(directory, config, problems)
-        earlier = [name for name, reply in replies.items() if reply.config is None]
-        problems |= send_lines_to(directory, send_lines, earlier) if earlier else {}
     except DomainError as error:
         raise UserError(str(error)) from None
     replica.files.wait_for_proxy()
     for name, reply in replies.items():
-        if reply.config is not None and applicable_edits(unstored, config, reply.config) != unstored:
+        if applicable_edits(unstored, config, reply.config) != unstored:
             problems[name] = "it has a later change of the same user or key, which this node has missed"
     notes = [f"{name} applies the change before it serves clients again ({problems[name]})" for name in sorted(pending)]
     missed = (f"{name} did not receive the change: {text}" for name, text in problems.items() if name not in pending)
     return EditOutcome(tuple(missed), (*notes, *[_UNSTORED] * bool(unstored and problems)))
-
-
-def send_lines_to(directory: ClusterDirectory, send: LineSender, nodes: Collection[str]) -> dict[str, str]:
-    """Calls `send` for the named nodes, and returns the reason for each failure. Raises DomainError."""
-
-    def send_if_named(client: CoordinatorClient, node: ClusterMember) -> None:
-        if node.name in nodes:
-            send(client, node)
-
-    return query_other_nodes(directory, send_if_named, 2 * REQUEST_TIMEOUT_S).problems
 
 
 def _store(

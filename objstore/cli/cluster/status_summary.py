@@ -79,6 +79,6 @@ def release_lines(report: Mapping[str, Any]) -> list[str]:
     """Returns the line with the release of each node, or [] for a report of an earlier release."""
     nodes: dict[str, list[str]] = {}
     for node, release in sorted(report.get("releases", {}).items()):
-        nodes.setdefault(release or "0.3 or earlier", []).append(node)
+        nodes.setdefault(release or "unknown", []).append(node)
     listed = nodes if len(nodes) == 1 else (f"{release} on {', '.join(names)}" for release, names in nodes.items())
     return [f"Release:  {'; '.join(listed)}"] if nodes else []

@@ -15,7 +15,7 @@ _DEADLINE_S = 3.0
 
 
 def scheme_warnings(directory: ClusterDirectory) -> Iterator[DoctorFinding]:
-    """Compares this node with those that respond. A node of release 0.5 or earlier does not."""
+    """Compares this node with those that respond."""
     with suppress(ConfigError, DomainError):  # The checks of the configuration report this.
         if not is_multi_node(directory):
             return

@@ -14,11 +14,8 @@ from objstore.cluster.agent.key_catch_up import KeyCatchUp
 from objstore.cluster.agent.rpc import (
     PLAN_S,
     REQUEST_TIMEOUT_S,
-    AccessKeyLine,
     AgentRefused,
     AgentRpc,
-    TokenKey,
-    UserLine,
     peer_of,
 )
 from objstore.cluster.agent.service import own_membership
@@ -104,10 +101,8 @@ class CoordinatorClient:
     def create_policy(self, wanted: PolicyDefinition, own: Sequence[AddDrives] = ()) -> int:
         """Creates the ring of a policy unless it exists, and returns the policy's index."""
         body = json.dumps({"policy": str(wanted), "drives": [to_json(each) for each in own]}).encode()
-        # The coordinator of an earlier release would ignore the drives, so they have a path that it refuses.
-        path = "/v1/policies/own-drives" if own else "/v1/policies"
         with self._at_coordinator() as coordinator:
-            response = self._calls.body_of(coordinator, "POST", path, body, timeout_s=PLAN_S)
+            response = self._calls.body_of(coordinator, "POST", "/v1/policies", body, timeout_s=PLAN_S)
         return Fields.parse(response, "response").number("index")
 
     def facts(self, timeout_s: float = REQUEST_TIMEOUT_S) -> ClusterView:
@@ -139,14 +134,6 @@ class CoordinatorClient:
         with self._at_coordinator() as coordinator:
             self._calls.pause(coordinator, is_paused=is_paused)
 
-    def change_user(self, node: ClusterMember, line: UserLine) -> None:
-        """Adds, changes or removes a user of one node's proxy."""
-        self._calls.change_user(peer_of(node), line)
-
-    def put_access_keys(self, node: ClusterMember, lines: Sequence[AccessKeyLine]) -> None:
-        """Sends new or revoked access keys to one node's proxy."""
-        self._calls.put_access_keys(peer_of(node), lines)
-
     def report(self, node: ClusterMember, name: str) -> Fields:
         """Returns a report of any node. See AgentRpc.report()."""
         return self._calls.report(peer_of(node), name)
@@ -163,10 +150,6 @@ class CoordinatorClient:
     def prepare(self, node: ClusterMember, drive: str, *, may_have_data: bool, path: str = "") -> None:
         """Prepares a drive of any node for addition to the rings."""
         self._calls.prepare(peer_of(node), drive, may_have_data=may_have_data, path=path)
-
-    def put_token_key(self, node: ClusterMember, key: TokenKey) -> None:
-        """Installs a token key in one node's proxy."""
-        self._calls.put_token_key(peer_of(node), key)
 
     def new_token(self) -> str:
         with self._at_coordinator() as coordinator:

@@ -80,10 +80,10 @@ class _RoundData:
     def summary_body(self) -> bytes:
         return encode_cluster_view(replace(self.facts, nodes=(), is_summary=True))
 
-    def body_for(self, state: NodeState | None) -> bytes:
-        """Returns the body of a poll, given the node's last response."""
+    @property
+    def poll_body(self) -> bytes:
         is_large = len(self.members.nodes) > SMALL_CLUSTER_NODES
-        return self.summary_body if is_large and (state is None or state.fetches_view) else self.facts_body
+        return self.summary_body if is_large else self.facts_body
 
     @cached_property
     def members_body(self) -> bytes:
@@ -267,7 +267,7 @@ class Distribution:
 
     def _synchronize(self, node: ClusterMember, sent: _RoundData) -> _NodeReply:
         peer, members = peer_of(node), sent.members
-        state = self._calls.round(peer, sent.body_for(self._replies.get(node.id, _NodeReply()).state))
+        state = self._calls.round(peer, sent.poll_body)
         if state.members > members.term_and_version or (
             state.members[0] == members.term and state.holder != members.holder
         ):
@@ -290,7 +290,7 @@ class Distribution:
             if push.rings and sent.own is not None:
                 self._calls.push_rings(peer, sent.rings_body, is_forced=sent.is_forced)
             if push.members or push.rings or lacks_key:
-                state = self._calls.round(peer, sent.body_for(state))
+                state = self._calls.round(peer, sent.poll_body)
         except DomainError as error:
             problem = f"{node.name}: {error}"
         return _NodeReply(self._monotonic(), state, problem)

@@ -38,10 +38,7 @@ DISK_S = 60.0
 """Timeout of a request that inspects drives."""
 PLAN_S = 300.0
 """Timeout of a request for which the coordinator may have to rebalance large rings."""
-ACCESS_KEYS_MAX = 100
-"""Maximum number of access keys in one request. Each takes at most 4 KiB."""
 CONFIG_MAX = 8 << 20
-_USER_MAX = 4096
 _RECENT_NODES = 8
 _ROUND_RESPONSE_MAX = 1 << 18
 _REPORT_MAX = 1 << 22
@@ -60,67 +57,6 @@ class AgentRefused(ChannelError):
     def __init__(self, peer: AgentPeer, status: int, reason: str) -> None:
         super().__init__(f"{peer}: {reason}")
         self.status = status
-
-
-@dataclass(frozen=True, slots=True)
-class UserLine:
-    """A tempauth user of the proxies. `value` has the key and groups as in the ini file, or is None to remove the
-    user."""
-
-    account: str
-    user: str
-    value: str | None = field(repr=False)
-
-    def to_json(self) -> bytes:
-        return json.dumps({"account": self.account, "user": self.user, "value": self.value}).encode()
-
-
-@dataclass(frozen=True, slots=True)
-class TokenKey:
-    """A key for the proxies' auth tokens.
-
-    key: The key, in the format of the fernet_keys setting.
-    is_first: True if the key issues new tokens, and False if it only validates them.
-    keep: The number of keys to keep, including this one. 0 keeps all.
-    """
-
-    key: str = field(repr=False)
-    is_first: bool
-    keep: int
-
-    def to_json(self) -> bytes:
-        return json.dumps({"key": self.key, "is_first": self.is_first, "keep": self.keep}).encode()
-
-
-@dataclass(frozen=True, slots=True)
-class AccessKeyLine:
-    """An access key as an option and its value in the proxy's auth filter (middleware/auth/tempauth/access_keys.py)."""
-
-    option: str
-    value: str = field(repr=False)
-
-
-def access_keys_body(lines: Sequence[AccessKeyLine]) -> bytes:
-    return json.dumps({"keys": [{"option": line.option, "value": line.value} for line in lines]}).encode()
-
-
-def access_key_lines_of(fields: Fields) -> list[AccessKeyLine]:
-    """Raises BadFields."""
-    return [
-        AccessKeyLine(each.text("option"), each.text("value", _USER_MAX))
-        for each in fields.objects("keys", ACCESS_KEYS_MAX)
-    ]
-
-
-def token_key_of(fields: Fields) -> TokenKey:
-    """Raises BadFields."""
-    return TokenKey(fields.text("key", 64), fields.truth("is_first"), fields.number("keep", 0, 100))
-
-
-def user_line_of(fields: Fields) -> UserLine:
-    """Raises BadFields."""
-    value = None if fields.plain().get("value") is None else fields.text("value", _USER_MAX)
-    return UserLine(fields.text("account", _USER_MAX), fields.text("user", _USER_MAX), value)
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,7 +138,7 @@ class AgentRpc:
 
     def most_recent(self, nodes: Sequence[ClusterMember]) -> list[ClusterMember]:
         """Returns some nodes among which the newest members file and the newest rings are, so that these need not be
-        fetched from all. Nodes of earlier releases do not report their versions, and are always included."""
+        fetched from all."""
         if len(nodes) <= _RECENT_NODES:
             return list(nodes)
 
@@ -217,8 +153,7 @@ class AgentRpc:
         by_members = nlargest(_RECENT_NODES, states, key=lambda each: states[each].members)
         with_own_rings = (position for position, each in states.items() if not each.rings.foreign)
         by_rings = nlargest(_RECENT_NODES, with_own_rings, key=lambda each: states[each].rings.version)
-        refusing = (position for position, each in found.items() if isinstance(each, AgentRefused))
-        return [nodes[position] for position in sorted({*by_members, *by_rings, *refusing})]
+        return [nodes[position] for position in sorted({*by_members, *by_rings})]
 
     def members(self, peer: AgentPeer) -> Members:
         """Raises ChannelError, MembersError."""
@@ -250,22 +185,10 @@ class AgentRpc:
         """Pauses or resumes the automatic steps of changes. The coordinator contacts every node first."""
         self.body_of(peer, "POST", "/v1/steps", json.dumps({"is_paused": is_paused}).encode(), timeout_s=PLAN_S)
 
-    def put_token_key(self, peer: AgentPeer, key: TokenKey) -> None:
-        """Installs a token key in a node's proxy."""
-        self.body_of(peer, "PUT", "/v1/token-key", key.to_json(), timeout_s=self.round_s)
-
     def rotate_key(self, peer: AgentPeer) -> str:
         """Makes the coordinator replace the cluster key, and returns a message that describes the progress."""
         body = self.body_of(peer, "POST", "/v1/rotate", timeout_s=PLAN_S)
         return Fields.parse(body, "response").text("text", 4096)
-
-    def change_user(self, peer: AgentPeer, line: UserLine) -> None:
-        """Adds, changes or removes a user of a node's proxy."""
-        self.body_of(peer, "PUT", "/v1/users", line.to_json(), timeout_s=self.round_s)
-
-    def put_access_keys(self, peer: AgentPeer, lines: Sequence[AccessKeyLine]) -> None:
-        """Sends new or revoked access keys to a node's proxy, at most ACCESS_KEYS_MAX at a time."""
-        self.body_of(peer, "PUT", "/v1/access-keys", access_keys_body(lines), timeout_s=self.round_s)
 
     def exchange_config(self, peer: AgentPeer, config: bytes, timeout_s: float) -> Fields:
         """Makes a node apply a configuration, and returns its own. Raises ChannelError or BadFields."""

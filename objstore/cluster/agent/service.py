@@ -26,14 +26,8 @@ from objstore.cluster.agent.key_rotation import ABSENCE_S, KeyRotation
 from objstore.cluster.agent.rollback import witness
 from objstore.cluster.agent.rpc import (
     ROUND_S,
-    AccessKeyLine,
     AgentRpc,
-    TokenKey,
-    UserLine,
-    access_key_lines_of,
     peer_of,
-    token_key_of,
-    user_line_of,
 )
 from objstore.cluster.agent.succession import Succession
 from objstore.cluster.configuration.agreement import local_summary
@@ -89,14 +83,8 @@ _DRIVE_CALLS_MAX = 2
 REVOCATION_S = 90.0
 """How long a removal waits for the new cluster key. That covers an unresponsive node and a joining one."""
 _REVOCATION_POLL_S = 1.0
-ChangeUser = Callable[[UserLine], None]
-"""Adds, changes or removes a user in the proxy's file. Raises DomainError."""
 
 
-ChangeTokenKeys = Callable[[TokenKey], None]
-"""Writes a token key to the proxy's file. Raises DomainError."""
-PutAccessKeys = Callable[[Sequence[AccessKeyLine]], None]
-"""Writes access keys to the proxy's file. Raises DomainError."""
 Reports = Mapping[str, Callable[[], object]]
 """Functions that return this node's reports as JSON values, by report name. Each may raise DomainError, OSError or
 control.NotRunning."""
@@ -122,7 +110,6 @@ class Agent:
     """The agent of one node.
 
     wake: Called when there is a change to distribute immediately.
-    users, token_keys, access_keys: Update the file of this node's proxy. They are None if the node has no proxy.
     reports: The reports that administrators on other nodes can request.
     configure: Applies the cluster's configuration in a request body, and returns the response body.
     records: Returns the response to a query of the records of requests, given this node's name and the query.
@@ -139,9 +126,6 @@ class Agent:
         fs: Fs,
         clock: Clock,
         wake: Callable[[], None] = lambda: None,
-        users: ChangeUser | None = None,
-        token_keys: ChangeTokenKeys | None = None,
-        access_keys: PutAccessKeys | None = None,
         reports: Reports | None = None,
         configure: Callable[[bytes], bytes] | None = None,
         records: Callable[[str, bytes], bytes] | None = None,
@@ -150,9 +134,6 @@ class Agent:
         self.verifier = verifier
         self.wake = wake
         self.witness = partial(witness, directory, fs)
-        self._users = users
-        self._token_keys = token_keys
-        self._access_keys = access_keys
         self._reports = reports or {}
         self._configure = configure
         self._records = records
@@ -190,7 +171,7 @@ class Agent:
         )
         self._succession = Succession(directory.etc, membership, self._coordinator, self._installed, calls, fs)
         self._changing = threading.Lock()
-        self._changing_users = threading.Lock()
+        self._changing_swift_conf = threading.Lock()
         self._drive_monitor = NodeDriveMonitor(directory, clock)
         self._drive_calls = threading.BoundedSemaphore(_DRIVE_CALLS_MAX)
         self._received: tuple[float, ClusterView] | None = None
@@ -344,9 +325,7 @@ class Agent:
         fields = Fields.parse(body, "body")
         try:
             wanted = PolicyDefinition.parse(fields.text("policy"))
-            changes = (
-                [from_json(each.plain()) for each in fields.objects("drives", NAMES_MAX)] if "drives" in fields else []
-            )
+            changes = [from_json(each.plain()) for each in fields.objects("drives", NAMES_MAX)]
         except ValueError as error:
             raise BadFields(f"policy: {error}") from None
         own = [each for each in changes if isinstance(each, AddDrives)]
@@ -360,12 +339,9 @@ class Agent:
         return json.dumps({"version": self._coordinator.version()}).encode()
 
     def push(self, body: bytes) -> bytes:
-        """Pushes the rings to all nodes. If "is_forced" is true, they also replace ring files that were copied by hand.
-
-        Commands of older releases send an empty body, which means a forced push.
-        """
+        """Pushes the rings to all nodes. With "is_forced", they also replace ring files that were copied by hand."""
         self.membership.require_coordinator()
-        is_forced = Fields.parse(body, "body").truth("is_forced") if body else True
+        is_forced = Fields.parse(body, "body").truth("is_forced")
         return encode_cluster_view(self._distribution.round(is_forced=is_forced))
 
     def pause(self, body: bytes) -> bytes:
@@ -491,22 +467,6 @@ class Agent:
             raise NoReport("this node does not follow the cluster's configuration")
         return self._configure(body)
 
-    def change_user(self, body: bytes) -> bytes:
-        """Adds, changes or removes a user of this node's proxy. The body is a UserLine."""
-        line = user_line_of(Fields.parse(body, "body"))
-        if self._users is not None:
-            with self._changing_users:
-                self._users(line)
-        return b""
-
-    def put_access_keys(self, body: bytes) -> bytes:
-        """Writes access keys to the file of this node's proxy. The body is {"keys": [{"option", "value"}]}."""
-        lines = access_key_lines_of(Fields.parse(body, "body"))
-        if self._access_keys is not None:
-            with self._changing_users:
-                self._access_keys(lines)
-        return b""
-
     def query_records(self, body: bytes) -> bytes:
         """Returns this node's part of a trace or a search (cluster/activity/pages.py)."""
         if self._records is None or self.membership.me is None:
@@ -606,21 +566,13 @@ class Agent:
             raise MembersError("this node is no longer a member of the cluster")
         return LocalDrives(self._directory, me.name)
 
-    def put_token_key(self, body: bytes) -> bytes:
-        """Writes a token key to the file of this node's proxy. The body is a TokenKey."""
-        key = token_key_of(Fields.parse(body, "body"))
-        if self._token_keys is not None:
-            with self._changing_users:
-                self._token_keys(key)
-        return b""
-
     def traffic(self, _: bytes) -> bytes:
         """Returns this node's TrafficSettings."""
         return traffic_settings.read_settings(self._directory).to_json()
 
     def put_traffic(self, body: bytes) -> bytes:
         """Writes the TrafficSettings in the body to this node's swift.conf."""
-        with self._changing_users:
+        with self._changing_swift_conf:
             traffic_settings.write_mode(self._directory.etc, traffic_settings.settings_of(body).mode, self._fs)
         return b""
 
@@ -630,7 +582,7 @@ class Agent:
 
     def put_policy(self, body: bytes) -> bytes:
         """Takes the PolicyStep in the body, and returns this node's ProcessState from before that."""
-        with self._changing_users:
+        with self._changing_swift_conf:
             return policy_state.take_step(self._directory, policy_state.policy_step_of(body), self._fs).to_json()
 
     def rings(self, _: bytes) -> bytes:
@@ -676,9 +628,6 @@ def open_agent(
     clock: Clock | None = None,
     wake: Callable[[], None] = lambda: None,
     round_s: float = ROUND_S,
-    users: ChangeUser | None,
-    token_keys: ChangeTokenKeys | None,
-    access_keys: PutAccessKeys | None,
     reports: Reports | None,
     configure: Callable[[bytes], bytes] | None,
     records: Callable[[str, bytes], bytes] | None = None,
@@ -698,7 +647,7 @@ def open_agent(
 
     calls = AgentRpc(keys.signing, membership.node_id, now_ms=now_ms, round_s=round_s)
     verifier = Verifier(keys.accepted, fingerprint, now_ms)
-    handlers = users, token_keys, access_keys, reports, configure, records
+    handlers = reports, configure, records
     return Agent(directory, membership, keys, verifier, calls, at_once, fs, clock, wake, *handlers)
 
 

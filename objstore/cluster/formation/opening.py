@@ -256,7 +256,7 @@ def _write_membership(directory: ClusterDirectory, opening: Opening, fs: Fs) -> 
     fs.replace_file(str(directory.etc / certificate.CERTIFICATE_FILE), identity.certificate)
     place = opening.node, f"z{_ZONE}", _ZONE, opening.ip, opening.agent_port
     me = ClusterMember(new_id(), *place, identity.fingerprint, opening.ports)
-    # Only the nodes of earlier releases use this port, among themselves.
+    # The members file requires this port, although the nodes that join replicate without rsync.
     rsync_port = min(max(opening.ports.values()) + 1, 65535)
     cluster = secrets.token_hex(_CLUSTER_ID_BYTES)
     first = Members(cluster, 1, 1, me.id, rsync_port, (me,), weights_by_size=True, began_on_one_machine=True)

@@ -181,11 +181,6 @@ def to_json(change: Change) -> dict[str, Any]:
         fields["node"] = address_to_json(fields["node"])
     if "drives" in fields:
         fields["drives"] = [{"name": drive.name, "weight": drive.weight} for drive in fields["drives"]]
-        if not fields["policy"]:
-            del fields["policy"]  # The coordinators of earlier releases refuse this field.
-    for name in ("second_copy", "reduce_tolerance"):
-        if not fields.get(name):
-            fields.pop(name, None)  # The same holds for these.
     return {"change": _NAMES[type(change)], **fields}
 
 
@@ -208,7 +203,7 @@ def from_json(value: object) -> Change:
     if kind is AddDrives:
         drives = tuple(_new_drive(each) for each in fields.list_of("drives", DRIVES_MAX))
         zone, region = (fields.integer(name, 0, _NUMBER_MAX) for name in ("zone", "region"))
-        policy = "" if fields.get("policy") is None else fields.text("policy")
+        policy = "" if fields.get("policy") in (None, "") else fields.text("policy")
         return AddDrives(node, zone, drives, region, policy, fields.option("second_copy"))
     if kind is DrainDrive:
         return DrainDrive(node, fields.text("drive"), fields.option("reduce_tolerance"))

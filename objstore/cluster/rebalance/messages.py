@@ -67,7 +67,7 @@ def plan_of(body: bytes) -> ChangePlan:
 def encode_refusal(error: DomainError | ChangeRefused) -> bytes:
     """Encodes an error of the coordinator as a response body.
 
-    The class names ChangeRefused and ForeignRing are part of the wire format, which older releases parse.
+    The class names ChangeRefused and ForeignRing are part of the wire format.
     """
     message: dict[str, Any] = {"error": str(error)}
     if isinstance(error, VersionConflict):

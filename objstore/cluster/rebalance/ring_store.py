@@ -270,7 +270,7 @@ class RingStore:
 
 
 def ring_bytes(ring: Ring, file_name: str) -> bytes:
-    """Returns a ring's file in the oldest format that can hold it, so that every release can read it."""
+    """Returns a ring's file in the oldest format that can hold it."""
     format_version, id_bytes = (1, 2) if len(ring.devices) <= TWO_BYTE_IDS else (2, 4)
     return written(ring, file_name, format_version, id_bytes=id_bytes)
 

@@ -85,7 +85,6 @@ class ProxyListener:
 def shared_of(fields: Fields) -> SharedSecrets:
     """Parses the output of SharedSecrets.to_json(). Raises BadFields."""
     tempauth = _settings(fields, "tempauth")
-    has_encryption = "keymaster" in fields  # An older release does not send it.
     try:
         key = parse(fields.long_text("key", TEXT_MAX), "key").text()
     except KeyFileError as error:
@@ -94,8 +93,8 @@ def shared_of(fields: Fields) -> SharedSecrets:
         fields.long_text("swift_conf", _SWIFT_CONF_MAX),
         tempauth,
         key,
-        fields.long_text("keymaster", _SWIFT_CONF_MAX) if has_encryption else "",
-        _settings(fields, "encryption") if has_encryption else {},
+        fields.long_text("keymaster", _SWIFT_CONF_MAX),
+        _settings(fields, "encryption"),
         "is_https" in fields and fields.truth("is_https"),
         _settings(fields, "authority") if "authority" in fields else {},
     )

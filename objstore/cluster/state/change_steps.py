@@ -15,7 +15,7 @@ _EXTRAPOLATED_MAX = 4
 
 
 class ChangeSteps(NamedTuple):
-    """The defaults describe a change whose steps are not known, because none has begun or an earlier release runs it.
+    """The defaults describe a change whose steps are not known.
 
     step: The number of the current step, from 1.
     moves, later_moves: The replicas that this step moves, and that all later ones do.

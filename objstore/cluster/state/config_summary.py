@@ -15,7 +15,7 @@ _SETTINGS_MAX = 100
 
 @dataclass(frozen=True, slots=True)
 class ConfigSummary:
-    """The defaults describe a node of a release that sends no summary.
+    """The defaults describe a node that has not reported yet.
 
     release: The version of objstore that the node runs.
     version: The version of the cluster's configuration that it has.
@@ -34,9 +34,7 @@ class ConfigSummary:
 
 
 def summary_in(fields: Fields) -> ConfigSummary:
-    """Parses the optional member "config". Raises BadFields."""
-    if "config" not in fields:
-        return ConfigSummary()
+    """Parses the member "config". Raises BadFields."""
     own = fields.object("config")
     agreed = own.object("agreed")
     return ConfigSummary(

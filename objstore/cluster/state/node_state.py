@@ -18,13 +18,11 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.cluster_key import OLDEST, KeyVersion
 
 _DRIVE_NAME_MAX = 255
-_STALE_PARTITIONS = "voteless"
-"""The JSON key of `stale_partitions`, which nodes of earlier releases read and write."""
 
 
 @dataclass(frozen=True, slots=True)
 class LayoutReport:
-    """A node's progress in raising a partition power. The nodes of earlier releases send none.
+    """A node's progress in raising a partition power.
 
     version: The ring version that all its processes have loaded, or 0 if that is unknown or no power is being raised.
     behind: The names of its available drives that have not finished the state of those rings.
@@ -43,7 +41,6 @@ class NodeState:
     key: The version of its cluster key.
     stale_partitions: The number of partitions for which its drives are not in sync yet (cluster/health/backfill.py).
     unavailable: The names of its drives that cannot be used.
-    fetches_view: Whether it fetches the view from the coordinator if it has received only a summary.
     damaged: The number of its damage markers and known losses.
     """
 
@@ -56,7 +53,6 @@ class NodeState:
     unavailable: tuple[str, ...] = ()
     config: ConfigSummary = field(default_factory=ConfigSummary)
     layout: LayoutReport | None = None
-    fetches_view: bool = True
     damaged: int = 0
 
     def to_json(self) -> dict[str, Any]:
@@ -67,9 +63,8 @@ class NodeState:
             "rings": self.rings.to_json(),
             "settled": self.settled,
             "key": list(self.key),
-            "fetches_view": self.fetches_view,
             "damaged": self.damaged,
-            _STALE_PARTITIONS: self.stale_partitions,
+            "stale_partitions": self.stale_partitions,
             "unavailable": list(self.unavailable),
             "config": self.config.to_json(),
             **({} if self.layout is None else {"layout": asdict(self.layout)}),
@@ -111,7 +106,7 @@ class ObservedNode:
             "is_silent": self.is_silent,
             "damaged": self.damaged,
             "settled": self.settled,
-            _STALE_PARTITIONS: self.stale_partitions,
+            "stale_partitions": self.stale_partitions,
             "unavailable": list(self.unavailable),
             "config": self.config.to_json(),
         }
@@ -196,12 +191,11 @@ def node_state_of(fields: Fields) -> NodeState:
             rings = state_of(fields.object("rings"))
             holder, settled, stale_partitions = (
                 fields.text("holder", 16),
-                _optional_number(fields, "settled"),
-                _optional_number(fields, _STALE_PARTITIONS),
+                fields.number("settled"),
+                fields.number("stale_partitions"),
             )
-            rest = _key_stamp(fields), stale_partitions, _unavailable(fields), summary_in(fields)
-            fetches_view = "fetches_view" in fields and fields.truth("fetches_view")
-            latest = _layout(fields), fetches_view, _optional_number(fields, "damaged")
+            rest = _key_stamp(fields), stale_partitions, _drive_names(fields, "unavailable"), summary_in(fields)
+            latest = _layout(fields), fields.number("damaged")
             return NodeState((term, version), holder, rings, settled, *rest, *latest)
     raise BadFields("state: members: expected a term and a version")
 
@@ -216,8 +210,8 @@ def cluster_view_of(fields: Fields) -> ClusterView:
         nodes=tuple(_node_fact(each) for each in fields.objects("nodes", NODES_MAX)),
         foreign=tuple(each.text("text", 4096) for each in fields.objects("notes", NODES_MAX)),
         age_s=fields.number("age_ms") / 1000,
-        steps=fields.text("steps", 4096) if "steps" in fields else "",
-        is_summary="is_summary" in fields and fields.truth("is_summary"),
+        steps=fields.text("steps", 4096),
+        is_summary=fields.truth("is_summary"),
         change=steps_of(fields.plain().get("change")),
     )
 
@@ -256,20 +250,13 @@ def _node_fact(fields: Fields) -> ObservedNode:
         fields.number("age_ms") / 1000 if is_known else None,
         state_of(fields.object("rings")),
         fields.text("problem", 4096),
-        _optional_number(fields, "settled"),
-        _optional_number(fields, _STALE_PARTITIONS),
-        _unavailable(fields),
+        fields.number("settled"),
+        fields.number("stale_partitions"),
+        _drive_names(fields, "unavailable"),
         summary_in(fields),
-        _is_silent(fields),
-        damaged=_optional_number(fields, "damaged"),
+        fields.truth("is_silent"),
+        damaged=fields.number("damaged"),
     )
-
-
-def _is_silent(fields: Fields) -> bool:
-    """An older coordinator does not send the flag, but names a node's address only in the problem of a failed call."""
-    if "is_silent" in fields:
-        return fields.truth("is_silent")
-    return fields.text("ip", HOST_MAX) in fields.text("problem", 4096)
 
 
 def _layout(fields: Fields) -> LayoutReport | None:
@@ -279,26 +266,15 @@ def _layout(fields: Fields) -> LayoutReport | None:
     return LayoutReport(own.number("version"), _drive_names(own, "behind"))
 
 
-def _unavailable(fields: Fields) -> tuple[str, ...]:
-    """Parses the unavailable drives. A node of an older release reports none."""
-    return _drive_names(fields, "unavailable")
-
-
 def _drive_names(fields: Fields, key: str) -> tuple[str, ...]:
-    names = fields.plain().get(key, [])
+    names = fields.plain().get(key)
     if not isinstance(names, list) or not all(isinstance(name, str) and name.isprintable() for name in names):
         raise BadFields(f"{key}: expected a list of drive names")
     return tuple(name[:_DRIVE_NAME_MAX] for name in names)
 
 
 def _key_stamp(fields: Fields) -> KeyVersion:
-    """Parses the key version. A node of an older release reports none, and has the original key."""
-    match fields.plain().get("key", list(OLDEST)):
+    match fields.plain().get("key"):
         case [int() as generation, int() as phase] if generation >= 0 and phase >= 0:
             return generation, phase
     raise BadFields("state: key: expected a generation and a phase")
-
-
-def _optional_number(fields: Fields, name: str) -> int:
-    """Parses a number that older releases do not report, and returns 0 if it is absent."""
-    return fields.number(name) if name in fields else 0

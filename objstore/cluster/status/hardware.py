@@ -74,7 +74,7 @@ def _described(hardware: DriveHardware) -> str:
 
 
 def _parsed(entry: Any) -> DriveHardware | None:
-    """Returns None for a malformed entry, and for the missing one of a node with an earlier release."""
+    """Returns None for an entry that is missing or malformed."""
     try:
         disks = (PhysicalDisk(*(str(disk[name]) for name in PhysicalDisk._fields)) for disk in entry["disks"])
         return DriveHardware(str(entry["mount_point"]), tuple(disks))

@@ -4,11 +4,11 @@
 
 `age_s` is null unless every drive with data is known to be verified, and `known_age_s` covers only the `drives` that
 are. `unverified` has the drives with data that no audit has covered yet. `unknown` has the drives and nodes that did
-not report, or run an earlier release. `is_local` is true if the report leaves out the cluster's other machines.
+not report. `is_local` is true if the report leaves out the cluster's other machines.
 """
 
 import math
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from objstore.cluster.health.rules import ClusterSnapshot, duration
@@ -43,10 +43,8 @@ def local_verification(facts: ClusterSnapshot) -> VerificationSummary:
     )
 
 
-def verification_in(report: Fields, nodes: Iterable[str]) -> VerificationSummary:
-    """Parses the summary in the report about some nodes. An earlier release has none. Raises BadFields."""
-    if "verification" not in report:
-        return VerificationSummary(unknown=tuple(nodes))
+def verification_in(report: Fields) -> VerificationSummary:
+    """Parses the summary in a node's report. Raises BadFields."""
     own = report.object("verification")
     age_s = None if own.plain().get("known_age_s") is None else own.number("known_age_s")
     return VerificationSummary(age_s, own.number("drives"), _names(own, "unverified"), _names(own, "unknown"))
