@@ -6,7 +6,7 @@ After each attempt, the first row that applies decides:
     stands           STANDS       A quorum has accepted the attempt, or no other write has opposed it.
     is_superseded    SUPERSEDED   Readers see a concurrent later write, so this one counts as stored and overwritten.
     may_be_read      IN_DOUBT     It cannot be withdrawn. A retry could make it reappear after a later write.
-    has_fixed_time   REFUSED      Its caller has chosen the timestamp, or the body cannot be sent again.
+    has_fixed_time   REFUSED      Its caller has chosen the timestamp.
     no attempt left  GIVEN_UP     Nothing has been changed, so the client can repeat its request.
     otherwise        RETRIED      It gets a timestamp after all that it has met.
 
@@ -17,8 +17,6 @@ Each kind of write supplies its findings. They may send requests, so none is eva
     in the order of real time           CONTENTION_TIMEOUT_S   proxy/handlers/object_change.py
     a new entry of a key                CONTENTION_TIMEOUT_S   proxy/handlers/entry_additions.py
     under promises, also during a move  ATTEMPTS               proxy/consistency/conditional_write.py
-    a version in Swift's format         ID_ATTEMPTS            object_access/store.py
-    its link                            REREADS                object_layer/versions/commit.py
     a mark on an upload's record        CONTENTION_TIMEOUT_S   object_layer/upload_marks.py
     a DELETE with legacy versioning     CONTENTION_TIMEOUT_S   object_layer/legacy.py
 

@@ -19,8 +19,7 @@ A marker is random, but takes its first half from the file that it replaces, or 
 recon_cache_path is kept off the drive, so it identifies the drive: if the drive lacks the recorded file, it was
 emptied, and if it has a different file, it was restored from a copy. If the first half of the marker differs too, it is
 another drive. Without a record, the drive's own file is trusted for a week. A drive with none of these files is
-untracked and counts as in sync, so its servers write them before they start (node/identity.py). Other releases and
-Swift ignore these files.
+untracked and counts as in sync, so its servers write them before they start (node/identity.py).
 
 A stale partition is *held* if nothing shows that the drive has lost what was acknowledged in its place, as after the
 drive was copied or switched off for long. A drive that replaces another holds nothing, and neither does one hold a

@@ -1,10 +1,9 @@
 """Sends many object requests to many servers at once, with one BATCH request per server (wire/batch.py).
 
-A server that does not support BATCH gets the requests individually, and is not sent BATCH again for RETRY_BATCH_S. A
-peer's failure raises no exception: every query yields a response or a NodeFailure.
+A peer's failure raises no exception: every query yields a response or a NodeFailure.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from objstore.core.http.headers import lowered
@@ -13,14 +12,8 @@ from objstore.peers.exchange import BackendRequest
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Headers, NodeClient, Reply
 from objstore.ring.model import ReplicaLocation
-from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.batch import METHOD, REQUESTS_AT_MOST, RESPONSE_BYTES, BatchItem, encode_request, parse_response
-
-RETRY_BATCH_S = 600.0
-ONE_BY_ONE = 8
-"""The number of concurrent requests to a server that does not support BATCH."""
-_NOT_UNDERSTOOD = frozenset({HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED})
 
 Address = tuple[str, int]
 QueryResult = Reply | NodeFailure
@@ -43,10 +36,8 @@ class ObjectQuery:
 class BatchClient:
     """The batching client. One instance per process can serve many green threads."""
 
-    def __init__(self, client: NodeClient, monotonic: Callable[[], float] = green.monotonic) -> None:
+    def __init__(self, client: NodeClient) -> None:
         self._client = client
-        self._monotonic = monotonic
-        self._refused_until: dict[Address, float] = {}
 
     def query(self, questions: Sequence[ObjectQuery]) -> list[QueryResult]:
         """Returns the result of each query, in order."""
@@ -61,26 +52,14 @@ class BatchClient:
 
     def _query_server(self, queries: Sequence[ObjectQuery]) -> list[QueryResult]:
         """Sends the queries for one server, which must fit into one request."""
-        found = self._batch(queries) if len(queries) > 1 and self._may_support_batch(queries[0].node) else None
-        return bounded_map(ONE_BY_ONE, self._query_singly, queries) if found is None else found
-
-    def _query_singly(self, each: ObjectQuery) -> QueryResult:
-        return self._client.request(each.node, each.method, each.path, each.headers)
-
-    def _may_support_batch(self, node: ReplicaLocation) -> bool:
-        return self._refused_until.get(node.replication_address, 0.0) <= self._monotonic()
-
-    def _batch(self, queries: Sequence[ObjectQuery]) -> list[QueryResult] | None:
-        """Sends one BATCH request. Returns None if the server does not support it."""
         first = queries[0].node
+        if len(queries) == 1:
+            return [self._client.request(first, queries[0].method, queries[0].path, queries[0].headers)]
         partition = queries[0].path.split("/", 2)[1]
         body = encode_request([_item(each) for each in queries])
         response = self._client.request(first, METHOD, f"/{partition}", body=body, answer_bytes_max=RESPONSE_BYTES)
         if isinstance(response, NodeFailure):
             return [response] * len(queries)
-        if response.status in _NOT_UNDERSTOOD:
-            self._refused_until[first.replication_address] = self._monotonic() + RETRY_BATCH_S
-            return None
         if response.status != HTTPStatus.OK:
             return [Reply(each.node, response.status, response.headers, response.body) for each in queries]
         try:

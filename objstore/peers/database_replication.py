@@ -147,8 +147,8 @@ class DatabasePeers:
         """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
         return self._client.request(node, "REPLICATE", f"/{partition}", headers, body, answer_s=BACKFILL_TIMEOUT_S)
 
-    def losses(self, node: ReplicaLocation, query: LossQuery) -> LossReport | NodeFailure | None:
-        """Returns the peer's report on some partitions, or None if it does not support the request."""
+    def losses(self, node: ReplicaLocation, query: LossQuery) -> LossReport | NodeFailure:
+        """Returns the peer's report on some partitions."""
         return query_losses(self._client, node, query)
 
     def offer_items(
@@ -211,7 +211,7 @@ class DatabasePeers:
     def turn(self, place: DatabaseLocation, size_bytes: int = 0) -> AbstractContextManager[bool]:
         """Returns a context manager that holds the turn for sending a large file to the peer's drive.
 
-        It gives False if other senders have kept the drive busy for TURN_WAIT_S. Only objstore's servers have turns.
+        It gives False if other senders have kept the drive busy for TURN_WAIT_S.
         """
         headers = [("Content-Type", wire.TURN_TYPE)]
         headers += [(title(wire.TURN_BYTES), str(size_bytes))] if size_bytes else []
@@ -220,14 +220,14 @@ class DatabasePeers:
     def upload(
         self, place: DatabaseLocation, temporary: str, offset: int, data: bytes
     ) -> CallSucceeded | DatabaseMissing | NodeFailure:
-        """Sends a piece of a file to the peer's tmp/, in order from offset 0. Only objstore's servers support this."""
+        """Sends a piece of a file to the peer's tmp/, in order from offset 0."""
         response = self._send(place, "REPLICATE", place.path, wire.FilePiece(temporary, offset).headers(), data)
         return CallSucceeded() if isinstance(response, Reply) else response
 
     def put(
         self, place: DatabaseLocation, path: str, headers: Sequence[tuple[str, str]]
     ) -> CallSucceeded | DatabaseMissing | NodeFailure:
-        """Sends an ordinary PUT, which every server supports. `path` is /account[/container], as text."""
+        """Sends an ordinary PUT. `path` is /account[/container], as text."""
         response = self._send(place, "PUT", quoted(f"/{place.partition}{path}"), headers)
         return CallSucceeded() if isinstance(response, Reply) else response
 

@@ -99,7 +99,6 @@ class DirectClient:
         headers = [] if policy_index is None else [of_policy(policy_index)]
         path = quoted(f"/{partition}/{account}/{container}") + query
         response = self._client.request(node, "GET", path, headers, answer_bytes_max=PAGE_BYTES_MAX)
-        # Any other container gets the same single request as from Swift's reaper.
         if isinstance(response, Reply) and ENTRY_COUNT in response.headers:
             path += f"&{OF_VERSIONS}=true"
             response = self._client.request(node, "GET", path, headers, answer_bytes_max=PAGE_BYTES_MAX)

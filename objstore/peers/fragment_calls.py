@@ -1,6 +1,6 @@
 """The typed calls with which fragments are repaired (wire/replication/fragments.py, wire/fragments.py).
 
-A failure of the peer is returned, never raised. A call returns None if the peer does not support it.
+A failure of the peer is returned, never raised.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -51,7 +51,7 @@ class FragmentCalls:
 
     def summaries(
         self, node: ReplicaLocation, policy_index: int, indexes: Mapping[int, int], own: int
-    ) -> dict[int, FragmentSummary] | NodeFailure | None:
+    ) -> dict[int, FragmentSummary] | NodeFailure:
         """Returns the summaries of the leading partitions.
 
         indexes: The peer's fragment index, by partition.
@@ -64,14 +64,14 @@ class FragmentCalls:
 
     def inventory(
         self, node: ReplicaLocation, policy_index: int, partition: int, suffixes: Sequence[str]
-    ) -> dict[str, Holding] | NodeFailure | None:
+    ) -> dict[str, Holding] | NodeFailure:
         """Returns what the peer has of each object in these suffixes, by hash."""
         headers, body = self._subject(policy_index), fragments.encode_words(suffixes)
         return self._replicate(node, partition, fragments.INVENTORY, headers, body, fragments.parse_inventory)
 
     def records(
         self, node: ReplicaLocation, policy_index: int, partition: int, hashes: Sequence[str]
-    ) -> list[ReplicatedRecord] | NodeFailure | None:
+    ) -> list[ReplicatedRecord] | NodeFailure:
         """Returns the small, committed fragments that the peer has of these objects."""
         headers, body = self._subject(policy_index), fragments.encode_words(hashes)
         return self._replicate(node, partition, fragments.RECORDS, headers, body, lambda b: list(parse_frame(b)))
@@ -100,7 +100,7 @@ class FragmentCalls:
         headers: Headers,
         body: bytes,
         parse: Callable[[bytes], T],
-    ) -> T | NodeFailure | None:
+    ) -> T | NodeFailure:
         headers = [*headers, ("Content-Type", kind)]
         reply = self.client.request(
             node, "REPLICATE", f"/{partition}", headers, body, answer_bytes_max=fragments.RESPONSE_BYTES
@@ -109,8 +109,10 @@ class FragmentCalls:
             return reply
         if reply.status != HTTPStatus.OK:
             return NodeFailure.of_status(node, reply.status, "REPLICATE")
+        if reply.headers.get("content-type") != kind:
+            return NodeFailure.of_lie(node, f"the response is not of the type {kind}")
         try:
-            return parse(reply.body) if reply.headers.get("content-type") == kind else None
+            return parse(reply.body)
         except ValueError as error:
             return NodeFailure.of_lie(node, str(error))
 

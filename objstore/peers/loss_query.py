@@ -1,6 +1,5 @@
 """The query of a drive's losses, which all three kinds of storage server respond to (wire/replication/losses.py)."""
 
-from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Headers, NodeClient
 from objstore.ring.model import ReplicaLocation
@@ -10,18 +9,18 @@ from objstore.wire.replication.replicate_objects import RESPONSE_BYTES
 
 def query_losses(
     client: NodeClient, node: ReplicaLocation, query: LossQuery, headers: Headers = ()
-) -> LossReport | NodeFailure | None:
-    """Returns the peer's report, or None if it does not support the request."""
+) -> LossReport | NodeFailure:
+    """Returns the peer's report."""
     response = client.request(
         node, "REPLICATE", f"/{query.partitions[0]}", [*headers, ("Content-Type", CONTENT_TYPE)], query.encode(),
         answer_bytes_max=RESPONSE_BYTES,
     )  # fmt: skip
     if isinstance(response, NodeFailure):
         return response
-    if not response.is_success and response.status != HTTPStatus.BAD_REQUEST:
+    if not response.is_success:
         return NodeFailure.of_status(node, response.status, "REPLICATE")
     if response.headers.get("content-type") != CONTENT_TYPE:
-        return None
+        return NodeFailure.of_lie(node, "the response is not a report of losses")
     try:
         return LossReport.decode(response.body)
     except ValueError as error:

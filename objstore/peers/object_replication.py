@@ -61,7 +61,7 @@ class ReplicateCalls:
     def summaries(
         self, node: ReplicaLocation, policy_index: int, partitions: Sequence[int]
     ) -> dict[int, PartitionSummary] | NodeFailure:
-        """Returns the summaries that the peer provides, which are none if it does not support the request."""
+        """Returns the summaries that the peer provides."""
         response = self._request_summaries(node, policy_index, partitions, summaries.CONTENT_TYPE)
         if isinstance(response, NodeFailure):
             return response
@@ -84,11 +84,11 @@ class ReplicateCalls:
         """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
         return self.client.request(node, "REPLICATE", f"/{partition}", [of_policy(policy_index), *headers], body)
 
-    def losses(self, node: ReplicaLocation, policy_index: int, query: LossQuery) -> LossReport | NodeFailure | None:
-        """Returns the peer's report of its damage markers, or None if it does not support the request."""
+    def losses(self, node: ReplicaLocation, policy_index: int, query: LossQuery) -> LossReport | NodeFailure:
+        """Returns the peer's report of its damage markers."""
         return query_losses(self.client, node, query, self._subject(policy_index))
 
-    def losses_of(self, policy_index: int) -> Callable[[ReplicaLocation, LossQuery], LossReport | NodeFailure | None]:
+    def losses_of(self, policy_index: int) -> Callable[[ReplicaLocation, LossQuery], LossReport | NodeFailure]:
         """Returns losses() for one policy."""
         return lambda node, query: self.losses(node, policy_index, query)
 

@@ -1,7 +1,7 @@
 """Writes and removes container rows directly, without an object server.
 
 These are the entries of the system's queues (.expiring_objects, .misplaced_objects), which have no objects, and the
-rows of deleted objects. Rows are sent to all members of the container, in batches where a server supports UPDATE. The
+rows of deleted objects. Rows are sent to all members of the container, several at a time in an UPDATE. The
 source of a moving replica and its destination count as one replica, which has a row only if both have stored it.
 
 See doc/formats/objects.md and doc/formats/databases.md.
@@ -19,7 +19,6 @@ from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.free_space import lacks_space
-from objstore.peers.container_rows import UPDATE_NOT_UNDERSTOOD
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts, Unresponsive
 from objstore.ring.model import ReplicaLocation, Ring
@@ -102,7 +101,7 @@ class QueueRows:
             some = rows[start : start + ROWS_AT_ONCE]
             partition, nodes = self._place(some[0].account, some[0].container)
             if not _is_majority(nodes, _accepted(self._send_several(partition, nodes, some))):
-                # The container is sharded, its servers do not support UPDATE, or too many are down.
+                # The container is sharded, or too many are down.
                 if not all(map(self._add_by_majority, some)):
                     return False
         return True
@@ -128,7 +127,8 @@ class QueueRows:
         if not one_by_one:
             replies = self._send_several(partition, nodes, updates)
             accepted = _accepted(replies)
-            others = [each.node for each in replies if isinstance(each, Reply) and each.status in UPDATE_NOT_UNDERSTOOD]
+            # A server that has rejected one row accepts the others on their own.
+            others = [it.node for it in replies if isinstance(it, Reply) and it.status == HTTPStatus.BAD_REQUEST]
         stored = [_succeeded(self._send(partition, others, update)) for update in updates] if others else [[]]
         return all(_replica_count(nodes, [*accepted, *each]) >= needed for each in stored)
 

@@ -12,7 +12,6 @@ from objstore.peers.sinks import Piece, UploadSink
 from objstore.runtime import green
 from objstore.runtime.concurrency.running_time import running_s
 from objstore.runtime.shared_memory.memory_file import open_memory_file
-from objstore.wire.object_put import UploadCapabilities
 from objstore.wire.shared_upload import BLOCK_COUNT, SHARED_MEMORY, progress_line, shared_preamble
 
 PROGRESS_S = 1.0
@@ -22,10 +21,10 @@ PROGRESS_S = 1.0
 def sink_of(exchange: BackendExchange, boundary: str, length: int | None) -> UploadSink:
     """Returns the sink of an exchange that has received 100 Continue. `length` is that of the server's object."""
     assert exchange.head is not None
-    offers, address = UploadCapabilities.of(exchange.head.headers), exchange.head.headers.get(SHARED_MEMORY)
-    if length and address and offers.crc and (mapped := open_memory_file(address, length)) is not None:
-        return SharedMemorySink(exchange, offers, boundary, length, *mapped)
-    return UploadSink(exchange, offers)
+    address = exchange.head.headers.get(SHARED_MEMORY)
+    if length and address and (mapped := open_memory_file(address, length)) is not None:
+        return SharedMemorySink(exchange, boundary, length, *mapped)
+    return UploadSink(exchange)
 
 
 class SharedMemorySink(UploadSink):
@@ -43,16 +42,8 @@ class SharedMemorySink(UploadSink):
 
     frames_object = True
 
-    def __init__(
-        self,
-        exchange: BackendExchange,
-        offers: UploadCapabilities,
-        boundary: str,
-        length: int,
-        memory: mmap,
-        file_bytes: int,
-    ) -> None:
-        super().__init__(exchange, offers)
+    def __init__(self, exchange: BackendExchange, boundary: str, length: int, memory: mmap, file_bytes: int) -> None:
+        super().__init__(exchange)
         self._unwritten: deque[memoryview] = deque()
         self._length = length
         self._memory = memory

@@ -16,7 +16,6 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.runtime import green
 from objstore.runtime.concurrency.running_time import running_s
-from objstore.wire.object_put import UploadCapabilities
 
 Piece = bytes | memoryview
 
@@ -24,14 +23,13 @@ Piece = bytes | memoryview
 class UploadSink:
     """One recipient of the body. Its exchange has completed with 100 Continue."""
 
-    __slots__ = ("exchange", "offers", "_backlog", "_progress_s")
+    __slots__ = ("exchange", "_backlog", "_progress_s")
 
     frames_object = False
     """Whether the sink itself sends what precedes the object and what ends its chunk (shared_sink.py)."""
 
-    def __init__(self, exchange: BackendExchange, offers: UploadCapabilities) -> None:
+    def __init__(self, exchange: BackendExchange) -> None:
         self.exchange = exchange
-        self.offers = offers
         self._backlog: deque[Piece] = deque()
         self._progress_s = running_s()
 

@@ -41,7 +41,7 @@ _log = logging.getLogger("objstore.peers")
 
 
 def options(identity: ClusterIdentity, address: Address) -> bool:
-    """Probes with OPTIONS /, which every storage server supports.
+    """Probes with OPTIONS /.
 
     A refused or broken connection counts as a response, because it costs no time.
     """

@@ -9,7 +9,6 @@ from contextlib import closing
 from dataclasses import replace
 
 from objstore.config.cluster import Cluster
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
@@ -53,10 +52,8 @@ class DriveWaker:
 
     @classmethod
     def of(cls, cluster: Cluster, agent: str) -> DriveWaker:
-        """Only a confirmed format 6 shows that no proxy writes without waking. Other clusters get no rounds."""
         names = "account", "container", *(policy.ring_name for policy in cluster.policies)
         files = [ReloadingRing(cluster.swift_dir / f"{name}.ring.gz") for name in names]
-        files *= cluster.stored_format >= CHECKSUMS_FORMAT
         client = NodeClient(agent, _TIMEOUTS, ConnectionPool(current_identity()), use_replication=False)
         return cls(lambda: filter(None, (each.find() for each in files)), client)
 

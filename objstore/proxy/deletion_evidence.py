@@ -6,7 +6,6 @@ None of them needs the container's listing. This module implements EvidenceServi
 from collections.abc import Sequence
 from typing import cast
 
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.existence import ContainerProof, Existence
 from objstore.core.info import ObjectInfo
 from objstore.core.timestamp import Timestamp
@@ -25,7 +24,6 @@ from objstore.wire.request import OF_A_DAEMON
 
 class DeletionEvidence:
     def __init__(self, infos: InfoCache) -> None:
-        self._infos = infos
         services = self._services = infos.services
         self._client = NodeClient(
             "objstore proxy",
@@ -46,18 +44,9 @@ class DeletionEvidence:
 
     def entries(self, environ: Environ, key: Names, policies: Sequence[int]) -> dict[Timestamp, bool] | None:
         services, found = self._services, dict[Timestamp, bool]()
-        # Before the format is confirmed, a server may not know entries. While it is lowered, buckets still have them.
-        if (
-            services.cluster.stored_format < ENTRIES_FORMAT
-            and not self._infos.container(environ, *key[:2]).may_have_entries
-        ):
-            return found
         for index in policies:
-            policy = services.cluster.policies.by_index(index)
-            if policy is None:
+            if services.cluster.policies.by_index(index) is None:
                 return None
-            if not policy.accepts_entries:
-                continue
             try:
                 for ticks, is_live in KeySurvey(services, environ, key, index).stored_ids().items():
                     found[Timestamp(ticks)] = is_live or found.get(Timestamp(ticks), False)

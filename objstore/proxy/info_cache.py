@@ -19,19 +19,17 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from urllib.parse import unquote
 
-from objstore.core.entries import ENTRIES_FORMAT, names_entry, stored_name
+from objstore.core.entries import names_entry, stored_name
 from objstore.core.errors import Damaged
 from objstore.core.events.watchers import WATCHED, marks_in
-from objstore.core.http.headers import is_true
 from objstore.core.info import ADMITTED, AccountInfo, ContainerInfo, ObjectInfo
-from objstore.core.names import SHARDS_PREFIX, text_of
+from objstore.core.names import SHARDS_PREFIX
 from objstore.core.policy import Policy
 from objstore.core.quota import HeldClaim
 from objstore.core.stubs import without_stub
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import LINK_TARGET, VERSION_ID
+from objstore.core.version_names import VERSION_ID
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
 from objstore.http.wsgi.met_damage import met_damage
@@ -71,7 +69,6 @@ RENEWAL_USES, RENEWAL_S = 200, 0.1
 for a busy container would otherwise wait while its servers merge their pending rows."""
 _ENTRIES_AT_MOST = 10_000
 _UNDECIDED_S, _POLL_INTERVAL_S = 5.0, 0.05
-_IS_LINK_TO_VERSION = "x-object-sysmeta-versions-symlink"
 _CACHED = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
 
 
@@ -198,17 +195,12 @@ class InfoCache:
         return status, row
 
     def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
-        if (info := self.container(environ, account, container).for_key(obj)).has_entries and not names_entry(obj):
-            found = self._current_entry(environ, (account, container, obj), info, self._services.clock.now())
-        else:
-            found = self._fetch_object(environ, account, container, obj)
-        if not is_true(found.headers.get(_IS_LINK_TO_VERSION)):
-            return found
-        hidden, _, version = unquote(found.headers.get(LINK_TARGET, ""), encoding="latin-1").partition("/")
-        return self._fetch_object(environ, account, text_of(hidden), text_of(version))
+        if (info := self.container(environ, account, container)).has_versions and not names_entry(obj):
+            return self._current_entry(environ, (account, container, obj), info, self._services.clock.now())
+        return self._fetch_object(environ, account, container, obj)
 
     def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
-        if (info := self.container(environ, account, container).for_key(obj)).has_entries and not names_entry(obj):
+        if (info := self.container(environ, account, container)).has_versions and not names_entry(obj):
             if not names_policy(environ):
                 return self._current_entry(environ, (account, container, obj), info, None)
         return self._read_object(environ, (account, container, obj), partial(read_stored, environ=environ))
@@ -252,15 +244,6 @@ class InfoCache:
             return False  # The shards that Swift has made must first be adopted by the container-sharder.
         root = f"{account}/{container}"
         return for_listed_databases(self._services, Request(environ), root, info.shard_generation, step)
-
-    def keeps_entries(self, policy_index: int | None) -> bool:
-        services = self._services
-        policies = services.cluster.policies
-        policy = policies.default if policy_index is None else policies.by_index(policy_index)
-        return services.cluster.stored_format >= ENTRIES_FORMAT and policy is not None and policy.accepts_entries
-
-    def stored_format(self) -> int:
-        return self._services.cluster.stored_format
 
     def is_strong_for(self, policy_index: int) -> bool:
         return policy_index in self._services.strong_policies

@@ -1,4 +1,4 @@
-"""What object lock needs to know about the object servers: their time, and whether they enforce locks."""
+"""What object lock needs from the object servers: their time, and strong consistency."""
 
 from collections.abc import Mapping, Sequence
 
@@ -9,7 +9,6 @@ from objstore.peers.exchange import BackendRequest, wait_for_completed
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.object_lock import ENFORCES_LOCKS, KEEPS_SNAPSHOTS
 
 _TIMEOUT_S = 5.0
 _OPTIONS = BackendRequest("OPTIONS", "/0", [("Host", "localhost")])
@@ -22,27 +21,12 @@ def replica_time(services: Services, place: RingLocation, use_replication: bool)
 
 
 def check_support(services: Services, policy_index: int | None, *, for_snapshots: bool = False) -> None:
-    """Raises LockRefused unless the cluster can keep locks, or snapshots, in a storage policy. None is the default.
-
-    Servers that do not respond are ignored, so that a node that is down does not prevent new buckets.
-    """
-    feature, header = ("Snapshot support", KEEPS_SNAPSHOTS) if for_snapshots else ("Object lock", ENFORCES_LOCKS)
+    """Raises LockRefused unless a storage policy can keep locks, or snapshots. None is the default policy."""
+    feature = "Snapshot support" if for_snapshots else "Object lock"
     index = services.cluster.policies.default.index if policy_index is None else policy_index
-    place = services.object_place(index, "account", "container", "object")
     if index not in services.strong_policies:
         why = f"{feature} needs strong consistency. Set consistency = strong for the cluster and the storage policy."
         raise LockRefused("NotImplemented", why)
-    outdated_count, server_count = outdated_servers(services, place, header)
-    if outdated_count:
-        why = f"{outdated_count} of {server_count} object servers lack {feature.lower()}, as Swift's do."
-        raise LockRefused("NotImplemented", why)
-
-
-def outdated_servers(services: Services, place: RingLocation, feature: str) -> tuple[int, int]:
-    """Returns how many servers of a ring respond to OPTIONS without the header `feature`, and how many it has."""
-    nodes = [ReplicaLocation(device) for device in place.ring.devices if device is not None]
-    servers = list({node.address: node for node in nodes}.values())
-    return sum(feature not in headers for headers in _options(services, servers, False).values()), len(servers)
 
 
 def _options(

@@ -4,8 +4,7 @@ Versions and multipart uploads are only correct with the rules of strong consist
 second set of services, handlers and cached info with these rules, which serves:
 
 - every request for a bucket with versions, or for one of its hidden containers;
-- every request with MAJORITIES in its environ: the steps of an upload or a conversion, and the change that gives a
-  bucket versions.
+- every request with MAJORITIES in its environ: the steps of an upload, and the change that gives a bucket versions.
 
 The parts of a completed object in a bucket without versions are thus read from one replica, like any plain object.
 
@@ -79,13 +78,11 @@ class MixedInfos(InfoCache):
         return self.strong if self.needs_majorities(environ, account, container) else self
 
     def _has_versions(self, info: ContainerInfo) -> bool:
-        """Returns whether a bucket without strong consistency has versions that are native or can be converted.
+        """Returns whether a bucket without strong consistency has versions.
 
         A bucket whose deletion is undecided may get its versions back.
         """
-        if not (info.has_versions or info.had_entries) or info.policy_index in self._services.strong_policies:
-            return False
-        return info.may_have_entries or info.had_entries or self.keeps_entries(info.policy_index)
+        return (info.has_versions or info.had_entries) and info.policy_index not in self._services.strong_policies
 
 
 def _bucket_of(container: str) -> str:

@@ -19,7 +19,6 @@ from objstore.config.cluster import Cluster
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.consistency.quorum import majority, required_replicas
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.errors import Damaged, UnknownPolicy
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import SHARDS_PREFIX, quoted
@@ -36,7 +35,7 @@ from objstore.proxy.read.damaged_archives import DamagedArchives
 from objstore.proxy.read.database_quorum import DatabaseQuorumRead, read_by_quorum
 from objstore.proxy.read.first_response import FirstResponseRead, ReadTimeouts
 from objstore.proxy.read.plan import ReadPlan
-from objstore.proxy.read.primary_calls import PlainPeers, PrimaryCallContext, PrimaryCalls
+from objstore.proxy.read.primary_calls import PrimaryCallContext, PrimaryCalls
 from objstore.proxy.settings import ProxySettings
 from objstore.proxy.shards.route_cache import RouteCache
 from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteTimeouts
@@ -133,7 +132,6 @@ class Services:
         self.expiry_queue = ExpiryQueue(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
         )
-        self.batched_policies = frozenset(policy.index for policy in cluster.policies if policy.has_write_batches)
         self._finder = finder
         self._policies = {policy.index: policy for policy in cluster.policies}
         self.caller = BackendCaller(pool, settings.conn_timeout, settings.lend_timeout, finder)
@@ -146,7 +144,7 @@ class Services:
         )
         self.faults = FaultLog(self.errors, logger)
         self.damaged_archives = DamagedArchives(self.caller, settings.node_timeout)
-        self._call_context = PrimaryCallContext(self.caller, self.faults, PlainPeers(clock))
+        self._call_context = PrimaryCallContext(self.caller, self.faults)
         self._timed_call_context = replace(self._call_context, timings=self.timings)
         self._order = self._ordered(settings)
         self._orders = {index: self._ordered(own) for index, own in policy_settings.items()}
@@ -177,7 +175,7 @@ class Services:
         """The headers of requests that read a container's info without strong consistency."""
         if settings.is_strong:
             self.lessee_headers = [(title(LESSEE), str(self.generations.id))]
-        elif self.cluster.stored_format >= ENTRIES_FORMAT:
+        else:
             self.long_lessee_headers = [(title(LONG_LESSEE), str(self.generations.id))]
         self.shard_routes = RouteCache()
         self._container_places: dict[tuple[str, str], RingLocation] = {}
@@ -295,7 +293,7 @@ class Services:
             new_calls = partial(self.primary_calls, place, request, use_replication)
             quorum_read = read_by_quorum(new_calls, with_rows=with_rows, accepts_half=accepts_half)
             self._note_primaries(place, quorum_read.voters.named)
-            if not quorum_read.is_unknown:
+            if not quorum_read.is_refused:
                 return quorum_read
             answers_required = majority(len(place.primaries))
         return self.read(place, request, answers_required=answers_required, use_replication=use_replication)

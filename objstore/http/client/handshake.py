@@ -6,7 +6,6 @@ request therefore overlap, and a frozen server fails at the caller's own deadlin
 """
 
 import time
-from collections.abc import Mapping
 
 from objstore.core.traffic import TrafficMode, TrafficPolicy
 from objstore.http.client.errors import AuthenticationFailed
@@ -19,7 +18,6 @@ from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime import pauses
 from objstore.runtime.green import monotonic
 from objstore.runtime.net.listen import Address, format_address
-from objstore.wire.consistency.times import CONSISTENCY
 from objstore.wire.handshake import CHALLENGE, Hello, accept_challenge, new_nonce, time_in
 from objstore.wire.identity import REFUSED, other_protocol
 from objstore.wire.protocol import OWN_PROTOCOL
@@ -27,10 +25,7 @@ from objstore.wire.protocol import OWN_PROTOCOL
 _HELD_BYTES_MAX = 1 << 17
 """The most bytes of a request that are held back. The sender of a larger one waits for the handshake."""
 _RESPONSE = HeadLimits(first_line_bytes=256, line_bytes=2048, header_count=32, total_bytes=4096)
-_UNSUPPORTED = (
-    "the server does not prove the cluster key; if it runs Swift, exempt it with: "
-    "objstore traffic --cluster DIR --exempt ADDRESS"
-)
+_NO_PROOF = "the server does not prove the cluster key; copy cluster.key and the setting cluster_traffic to its node"
 
 
 class PeerAuthenticator:
@@ -39,21 +34,11 @@ class PeerAuthenticator:
     def __init__(self, source: TrafficSource, refusals: PeerRefusals) -> None:
         self.source = source
         self.refusals = refusals
-        self._swift: set[Address] = set()
-
-    def note_options(self, address: Address, headers: Mapping[str, str]) -> None:
-        """Learns from a response to `OPTIONS /` whether the server is Swift's, which needs no hello."""
-        if CONSISTENCY in headers:
-            self._swift.discard(address)
-        else:
-            self._swift.add(address)
 
     def handshake(self, address: Address, stream: PlainStream) -> CallerHandshake | None:
         """Returns the handshake for a new connection, or None if it needs none. Nothing is sent yet."""
         policy = self.source.current()
-        if policy.mode is TrafficMode.OPEN or (address in self._swift and not policy.requires_proof(address[0])):
-            return None
-        return CallerHandshake(self, policy, address, stream)
+        return None if policy.mode is TrafficMode.OPEN else CallerHandshake(self, policy, address, stream)
 
 
 class CallerHandshake:
@@ -124,8 +109,8 @@ class CallerHandshake:
             if REFUSED in head.headers:
                 raise self._failure(head.headers[REFUSED])
             is_usable = head.status >= HTTPStatus.OK and head.length == 0 and head.keeps_alive
-            if self._policy.requires_proof(self._address[0]) or not is_usable:
-                raise self._failure(_UNSUPPORTED)
+            if self._policy.mode.requires_key or not is_usable:
+                raise self._failure(_NO_PROOF)
             return b""
         agreement = accept_challenge(head.headers[CHALLENGE], self._hello, self._policy.keys)
         if agreement is None:

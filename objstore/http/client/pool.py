@@ -90,8 +90,6 @@ class ConnectionPool:
             connection.send_request(method, path, headers, timeout_s=timeout_s)
             head = connection.read_head(timeout_s)
             body = connection.read_all(_PROBE_BYTES_MAX, timeout_s) if head.status >= HTTPStatus.OK else b""
-            if self._authenticator is not None and method == "OPTIONS" and head.status == HTTPStatus.OK:
-                self._authenticator.note_options(address, head.headers)
             return ProbeResponse(head.status, head.headers, body)
         finally:
             connection.close()

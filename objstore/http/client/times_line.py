@@ -1,6 +1,6 @@
 """TIMES requests over the line protocol (http/protocol/lines.py). All reads share one connection to each server.
 
-A request uses HTTP if that connection does not exist yet or the server lacks the protocol. It is also repeated over
+A request uses HTTP if that connection does not exist yet or the server has declined it. It is also repeated over
 HTTP if the connection breaks before the response. After a server has left a request without a response, the connection
 gets no further requests, because after a network partition the kernel's retransmissions could stall it for minutes.
 """

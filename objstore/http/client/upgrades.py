@@ -14,7 +14,7 @@ from objstore.runtime.green import monotonic
 IDLE_S = 20.0
 """The idle timeout of a connection, which is shorter than the servers' keep-alive timeout."""
 RETRY_S = 600.0
-"""The delay before another upgrade attempt to a server that lacks the protocol."""
+"""The delay before another upgrade attempt to a server that has declined one."""
 AGAIN_S = 1.0
 """The delay before another upgrade attempt to a server that was unreachable."""
 LATE_RESPONSE_S = 10.0

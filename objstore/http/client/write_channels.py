@@ -3,7 +3,7 @@
 A lane has one batch in flight, and records that arrive meanwhile form its next batch. RoundPacer decides when the
 waiting records leave, in one frame for each server.
 
-A write uses HTTP if it is the first to need the channel, if the server lacks the protocol, or if its lane is stalled.
+A write uses HTTP if it is the first to need the channel, if the server has declined it, or if its lane is stalled.
 """
 
 from collections.abc import Callable, Iterable, Sequence

@@ -1,6 +1,6 @@
 """A protocol of one-line requests and responses on a persistent connection that many exchanges share. It is pure.
 
-A connection begins with an HTTP request and is upgraded (RFC 9110, 7.8). A server that does not know the protocol
+A connection begins with an HTTP request and is upgraded (RFC 9110, 7.8). A server that declines the upgrade
 responds with another status, and the client continues with HTTP:
 
     TIMES / HTTP/1.1                    HTTP/1.1 101 Switching Protocols

@@ -35,10 +35,7 @@ _HELLO = environ_key(HELLO.lower())
 _PROTOCOL = environ_key(PROTOCOL_HEADER)
 _TARGET = environ_key(TARGET.lower())
 _NO_POLICY = TrafficPolicy()
-_NO_PROOF = (
-    "this storage server requires proof of the cluster key; send requests through a proxy, or exempt a Swift node "
-    "with: objstore traffic --cluster DIR --exempt ADDRESS"
-)
+_NO_PROOF = "this storage server requires proof of the cluster key; send requests through a proxy"
 _OTHER_KEY = "the caller's cluster key differs from this server's; copy cluster.key from a node of the cluster"
 _log = logging.getLogger("objstore.peer_gate")
 
@@ -168,7 +165,7 @@ class ConnectionGate:
         return TlsStream(self._plain, self._rules.source.tls_context(self._agreement.key, is_server=True))
 
     def _compare_protocols(self, head: RequestHead) -> str:
-        """Returns why the caller's release is refused, or "". Swift and an operator's requests state no release."""
+        """Returns why the caller's release is refused, or "". An operator's requests state no release."""
         self._protocol = head.fields.get(_PROTOCOL, self._protocol)
         is_objstore = self._protocol is not None or _TARGET in head.fields
         if _HELLO in head.fields or (is_objstore and not self._rules.is_public(head)):
@@ -188,8 +185,6 @@ class ConnectionGate:
         return ""
 
     def _is_admitted(self, policy: TrafficPolicy) -> bool:
-        if policy.is_exempt(self._peer):
-            return True
         agreement = self._agreement
         if agreement is not None and agreement.key in policy.keys:
             return agreement.uses_tls or not policy.encrypts
@@ -197,7 +192,7 @@ class ConnectionGate:
 
 
 def _refusal(reason: str, method: str) -> bytes:
-    """Returns a 401. Its REFUSED header makes a server of an earlier release use another replica, and log why."""
+    """Returns a 401. Its REFUSED header makes the caller use another replica, and log why."""
     body = f"{reason}\n".encode()
     headers = [(REFUSED, reason), ("WWW-Authenticate", "Objstore-Cluster-Key"), ("Connection", "close")]
     headers += [("Content-Type", "text/plain"), ("Content-Length", str(len(body)))]

@@ -17,12 +17,10 @@ from objstore.http.wsgi.write_channel import Commit, Lanes
 from objstore.runtime import confirmed_time
 from objstore.runtime.disk.change_tokens import boot_id
 from objstore.runtime.disk.errors import disk_errors
-from objstore.wire import staging, write_batches
+from objstore.wire import write_batches
 from objstore.wire.clock import UNCONFIRMED_CLOCK
 from objstore.wire.consistency.times import CONSISTENCY, STRONG, TIMES
-from objstore.wire.object_lock import ENFORCES_LOCKS, KEEPS_SNAPSHOTS
 from objstore.wire.protocol import PROTOCOL, PROTOCOL_HEADER
-from objstore.wire.stubs import KNOWS_STUBS
 
 Handler = Callable[[Request], Response]
 _IGNORE_WRITES = frozenset({"healthcheck", "recon"})
@@ -60,7 +58,7 @@ class BackendApp:
         replication_server: bool | None = None,
         logger: logging.Logger,
     ) -> None:
-        """own_handlers serves the methods that Swift does not have. The Allow header omits them."""
+        """own_handlers serves the methods of the cluster's own protocols. The Allow header omits them."""
         self._handlers: dict[str, Handler] = {}
         if replication_server is not True:
             self._handlers.update(handlers)
@@ -83,11 +81,10 @@ class BackendApp:
         self.resources.close()
 
     def stands_behind(self, filters: Iterable[str]) -> None:
-        """Takes the names of the pipeline's filters. Records and staged bodies are refused if one of them may need to
-        see each write as a request."""
+        """Takes the names of the pipeline's filters. Records are refused if one of them may need to see each write as
+        a request."""
         if not _IGNORE_WRITES.issuperset(filters):
             self._handlers.pop(write_batches.METHOD, None)
-            self._handlers.pop(staging.METHOD, None)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         request = Request(environ)
@@ -108,8 +105,7 @@ class BackendApp:
             return plain(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error; see the server's log for details")
 
     def _options(self, request: Request) -> Response:
-        features = dict.fromkeys((ENFORCES_LOCKS, KEEPS_SNAPSHOTS, KNOWS_STUBS), "yes")
-        own = {CONSISTENCY: STRONG, **features} if TIMES in self._handlers else {}
+        own = {CONSISTENCY: STRONG} if TIMES in self._handlers else {}
         own[PROTOCOL_HEADER] = PROTOCOL
         if confirmed_time.is_suspended():
             own[UNCONFIRMED_CLOCK] = str(boot_id())

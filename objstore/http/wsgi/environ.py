@@ -242,7 +242,7 @@ class InfoService(Protocol):
         """Returns the current version of an object as a quorum of its replicas reports it, never from the cache."""
 
     def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
-        """Returns what a write to this name would remove, even if that is a link to a version or has expired."""
+        """Returns what a write to this name would remove, even if that has expired."""
 
     def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
         """Returns the Unix time that a majority of an object's replicas has reached. Raises ClocksUnavailable."""
@@ -256,16 +256,10 @@ class InfoService(Protocol):
     def spread_seals(self, environ: Environ, account: str, container: str, seal: int) -> bool:
         """Lets all replicas of a bucket's databases list its snapshots, of which the latest has this seal."""
 
-    def keeps_entries(self, policy_index: int | None) -> bool:
-        """Returns whether buckets in a policy, or in the default one, may have the native format of versions."""
-
-    def stored_format(self) -> int:
-        """Returns the cluster's setting of that name."""
-
     def is_strong_for(self, policy_index: int) -> bool:
         """Returns whether all buckets in a policy, and their objects, have strong consistency.
 
-        Versions and uploads have it in any policy for which keeps_entries() is true.
+        Versions and uploads have it in any policy.
         """
 
     def storage_classes(self) -> Mapping[str, Policy]:

@@ -331,11 +331,8 @@ def _policy_of_plain(request: BackendRequest) -> int | None:
     return policy_index if request.method in _READS else None
 
 
-def object_headers(stored: StoredObject, *, is_for_swift: bool = True) -> dict[str, str]:
-    """Returns the headers of a GET or HEAD response for an object, without Content-Length.
-
-    is_for_swift: The receiver may be Swift, which needs the versions of fragments in its own form.
-    """
+def object_headers(stored: StoredObject) -> dict[str, str]:
+    """Returns the headers of a GET or HEAD response for an object, without Content-Length."""
     headers = dict(stored.headers)
     headers.pop(CRC_HEADER, None)
     headers.pop(CONTENT_LENGTH, None)
@@ -345,7 +342,7 @@ def object_headers(stored: StoredObject, *, is_for_swift: bool = True) -> dict[s
     if stored.versions is not None:
         del headers[DURABLE]
         headers.pop(CRC_ETAG, None)
-        headers |= (stored.versions.swift_headers() if is_for_swift else {}) | stored.versions.headers()
+        headers |= stored.versions.headers()
     return headers
 
 
@@ -358,6 +355,6 @@ def _found(stored: StoredObject, with_body: bool) -> LocalResponse | None:
         if cached is None or (stored.body.fd is not None and crc32c(cached) != stored.crc32c):
             return None
         body = cached
-    headers = object_headers(stored, is_for_swift=False)
+    headers = object_headers(stored)
     headers[CONTENT_LENGTH] = str(stored.size)
     return LocalResponse(ResponseHead(HTTPStatus.OK, "", headers, len(body), False, True), body)

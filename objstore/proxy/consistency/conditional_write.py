@@ -11,9 +11,6 @@ Of several writers that expect the same state, one succeeds and the others see i
 a server and that server has promised to only one of them. A proxy that fails before it writes delays the others until
 its promises expire. The next conditional write resolves a write that is in doubt. A PUT or DELETE takes a later
 timestamp, which supersedes it. Before a POST, and before a 412, it is committed or aborted (in_doubt_writes.py).
-
-If a server does not support promises (Swift, and earlier releases), the write directly follows the read. It then
-carries the client's `If-None-Match: *`, which each server evaluates against its own copy.
 """
 
 import math
@@ -91,21 +88,19 @@ def refusal_by_servers(request: Request, times: ReplicaTimes, stored: Mapping[st
 
 
 class WriteAttempt(NamedTuple):
-    """The timestamp and order of one attempt to write. With may_only_create, each server checks that the name is
-    free.
+    """The timestamp and order of one attempt to write.
 
     promised_s: The monotonic time at which its promises were requested.
     """
 
     stamp: Timestamp
     order: WriteOrder = WriteOrder.BY_DATE
-    may_only_create: bool = False
     promised_s: float = math.inf
 
     @property
     def headers(self) -> Headers:
         """The headers that the attempt adds to the write."""
-        return [("If-None-Match", "*")] if self.may_only_create else self.order.headers
+        return self.order.headers
 
     @property
     def is_promised(self) -> bool:
@@ -201,8 +196,6 @@ class PromisedWrite(ABC):
                 self._withdraw(stamp)
                 if (fixed is not None or is_post) and not self._resolve():  # A new timestamp would supersede it.
                     break
-            if outcome is PromiseOutcome.UNKNOWN:
-                return WriteAttempt(stamp, may_only_create=self._request.header("if-none-match") == "*")
             # The next read finds out whether servers that have missed the timeout are gone or only slow.
             late_count += outcome is PromiseOutcome.NO_QUORUM
             is_slow = round_s >= PROMISE_TIMEOUT_S and late_count < _SLOW_ROUNDS_MAX
@@ -267,7 +260,7 @@ class ConditionalWrite(PromisedWrite):
         self._promises = PromiseRound(services, place, headers, use_replication=use_replication)
         self._resolver = InDoubtResolver(services, place, headers, use_replication=use_replication)
         self._seen = NOTHING
-        self._has_read = self._has_body_in_memory = False
+        self._has_read = False
 
     @property
     def last_change(self) -> Timestamp:
@@ -334,9 +327,8 @@ class ConditionalWrite(PromisedWrite):
         return refusal
 
     def _prepare(self, fixed: Timestamp | None) -> WriteAttempt | Response | None:
-        # The last read can be reused, because servers promise nothing if the object has changed since. After a streamed
-        # upload, however, the object may have expired.
-        refusal = None if self._has_read and self._has_body_in_memory else self.evaluate()
+        # The last read can be reused, because servers promise nothing if the object has changed since.
+        refusal = None if self._has_read else self.evaluate()
         self._has_read = False
         if refusal is None and fixed is not None and fixed <= self._seen.touched:
             return WriteAttempt(fixed) if self._needs_no_promise(fixed) else failure(HTTPStatus.CONFLICT)
@@ -364,7 +356,6 @@ class ConditionalWrite(PromisedWrite):
         return self._resolver.run() is not None
 
     def execute(self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]) -> Sent | Response:
-        self._has_body_in_memory = True
         return write_under_promises(partial(self.admit, fixed), partial(self._write, write))
 
     def _write(self, write: Callable[[WriteAttempt], ReplicatedWrite], attempt: WriteAttempt) -> ReplicatedWrite:

@@ -24,7 +24,6 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from objstore.consistency.conflicts import ATTEMPTS
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.errors import Damaged
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
@@ -201,9 +200,7 @@ class ContainerDeletions:
         cached = self._infos.container_leased(request.environ, account, container)
         if cached.lacks_rows:
             return damaged(Damaged("The bucket's listing"))
-        seems_empty = cached.exists and not (cached.entry_count or cached.is_sharded or cached.was_deleted)
-        # The servers of earlier releases would close a container with objects, and so delay its writers.
-        if_empty = seems_empty and self._infos.services.cluster.stored_format >= ENTRIES_FORMAT
+        if_empty = cached.exists and not (cached.entry_count or cached.is_sharded or cached.was_deleted)
         if not if_empty and (refused := _refusal(self._inspect(request, account, container))) is not None:
             return refused
         closed = self._close_and_check(request, account, container, if_empty=if_empty)

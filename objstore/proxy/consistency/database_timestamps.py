@@ -5,8 +5,7 @@ later one. The change is thereby ordered after everything that was acknowledged.
 may follow it, so the change is never retried with a new timestamp and no reader sees it twice. Accounts and containers
 change rarely. Objects skip this round trip, and need the rules of proxy/handlers/object_change.py instead.
 
-Otherwise, or if a server does not report its latest timestamp, the proxy uses its clock and retries for as long as the
-change meets a later timestamp.
+Otherwise the proxy uses its clock, and retries for as long as the change meets a later timestamp.
 """
 
 import math
@@ -47,30 +46,22 @@ def choose_timestamp(services: Services, request: Request, place: RingLocation) 
     query = BackendRequest(TIMES, place.path, [NEEDS_NO_ROWS, *trace_headers(request.environ)])
     calls = services.primary_calls(place, query, uses_replication(request.environ))
     try:
-        responses = _query_all(calls, place.settings.post_quorum_timeout)
+        latest = _query_all(calls, place.settings.post_quorum_timeout)
     finally:
         calls.close()
-    if responses is None:
+    if latest is None:
         if calls.damaged:
             services.note_damage(place)
         return None
-    return DatabaseTimestamp(timestamp_after(services.clock, *responses.latest), is_final=not responses.has_unknown)
+    return DatabaseTimestamp(timestamp_after(services.clock, *latest), is_final=True)
 
 
-class _Responses(NamedTuple):
-    """The timestamps that servers reported. has_unknown is true if a server responded without one."""
-
-    latest: list[Timestamp]
-    has_unknown: bool
-
-
-def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> _Responses | None:
+def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> list[Timestamp] | None:
     """Collects the timestamps of an in-sync majority, or of all members.
 
     The remaining members get a short wait, so that a failed change that only they have does not override this one.
     """
     calls.send_all(calls.how_new)
-    unknown: set[int] = set()
     heads = []
     latest, in_sync, until_s = [], InSyncReplicas(calls.seats), math.inf
     while calls.active and green.monotonic() < until_s:
@@ -78,11 +69,9 @@ def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> _Responses | None:
             if LATEST in head.headers:
                 latest.append(timestamp_in(head.headers, LATEST))
                 in_sync.record(node, head.headers)
-            else:
-                unknown.add(calls.seats.of(node.index or 0))
             heads.append((node, head))
-        is_enough = len(in_sync.slots) + len(unknown) >= calls.seats.majority
+        is_enough = len(in_sync.slots) >= calls.seats.majority
         until_s = min(until_s, green.monotonic() + post_quorum_s) if is_enough else math.inf
     fill_second_replica(calls, heads)
-    has_quorum = until_s < math.inf or len(heads) == len(calls.nodes)
-    return _Responses(latest, bool(unknown)) if has_quorum else None
+    has_quorum = until_s < math.inf or len(latest) == len(calls.nodes)
+    return latest if has_quorum else None

@@ -95,27 +95,23 @@ class InDoubtResolver:
         calls.how_new = calls.request
         count, in_sync = len(calls.nodes), InSyncReplicas(calls.seats)
         wanted = count if queries_all else calls.seats.majority
-        copies, unresolved, responded, has_prepared = {}, [], 0, False
+        copies, unresolved, has_prepared = {}, [], False
         try:
             for _ in range(wanted):
                 calls.send_next(calls.request)
             while len(in_sync.slots) < wanted and (calls.active or calls.send_next(calls.request)):
                 for node, head in calls.wait_for_heads():
-                    responded += 1
-                    in_sync.record(node, head.headers)
-                    # Any other status comes from a server that does not support this query, and so records no promises.
                     if head.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
+                        in_sync.record(node, head.headers)
                         copies[node.index or 0] = ReplicaTimes.of(head.status == HTTPStatus.OK, head.headers)
                         unresolved += UnresolvedPromise.all_in(head.headers)
                         has_prepared = has_prepared or lists_prepared(head.headers)
         finally:
             calls.close()
-        is_quorate = len(in_sync.slots) >= calls.seats.majority or responded == count
-        return (
-            _ReplicaStates(copies, unresolved, responded == count, in_sync.indexes, has_prepared)
-            if is_quorate
-            else None
-        )
+        is_whole = len(copies) == count
+        if len(in_sync.slots) < calls.seats.majority and not is_whole:
+            return None
+        return _ReplicaStates(copies, unresolved, is_whole, in_sync.indexes, has_prepared)
 
     def _settled(self, states: _ReplicaStates, newest: ReplicaTimes) -> ReplicaTimes | None:
         """Returns the oldest version that reads can see after a repair, or None if the repair has failed."""

@@ -1,7 +1,6 @@
 """The promise phase of a conditional write: a quorum of primaries promises, or none (wire/consistency/promise.py).
 
-The requests travel as records where the policy has write batches, unless the cluster's stored format admits release
-0.4, which would not find such a promise on a drive.
+The requests travel as records to the servers that have an open write channel.
 """
 
 import math
@@ -13,7 +12,6 @@ from objstore.consistency.fragment_quorum import FragmentQuorum
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.consistency.quorum import fragment_write_quorum
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.client.errors import PeerTimedOut
@@ -48,7 +46,6 @@ PromiseResults = Mapping[ReplicaLocation, ResponseHead]
 class PromiseOutcome(Enum):
     GIVEN = "a quorum has promised"
     REFUSED = "the object has changed, or another write holds the promise"
-    UNKNOWN = "a server does not support promises"
     NO_QUORUM = "no quorum has responded"
 
 
@@ -62,8 +59,6 @@ class PromiseRound:
         self._place = place
         self.headers = plain_headers(headers)
         self.use_replication = use_replication
-        index = None if place.policy is None else place.policy.index
-        self._sends_records = services.cluster.stored_format >= ENTRIES_FORMAT and index in services.batched_policies
         self.given: list[ReplicaLocation] = []
         self.heads: dict[int, ResponseHead] = {}
         """The responses to the last request for promises, by member."""
@@ -86,13 +81,12 @@ class PromiseRound:
         needed, results, started_s = self._needed(has_body), dict[ReplicaLocation, ResponseHead](), green.monotonic()
         pending = self._start(self._place.members, stamp, [*promise_headers(stamp, seen), *more_headers])
         deadline_s, latest_s = green.monotonic() + PROMISE_TIMEOUT_S, math.inf
-        in_sync, is_supported = InSyncReplicas(replica_slots_of(self._place.members)), True
-        while pending and is_supported and (completed := wait_for_completed(pending, deadline_s, latest_s)):
+        in_sync = InSyncReplicas(replica_slots_of(self._place.members))
+        while pending and (completed := wait_for_completed(pending, deadline_s, latest_s)):
             for exchange in completed:
                 pending.remove(exchange)
                 if (head := self._head_of(exchange)) is not None:
                     results[exchange.node] = head
-                    is_supported &= head.status != HTTPStatus.METHOD_NOT_ALLOWED
                     if is_success(head.status):
                         in_sync.record(exchange.node, head.headers)
             if len(in_sync.slots) >= needed:
@@ -125,13 +119,11 @@ class PromiseRound:
         is_coded = self._place.policy_type == ERASURE_CODING
         if is_coded and self._is_contested(stamp, seen, heads, in_sync.indexes):
             is_given, statuses = False, [*statuses, HTTPStatus.CONFLICT]
-        if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
+        if is_given:
             return PromiseOutcome.GIVEN
         self.withdraw(stamp, self.given)
         if len(members) - sum(DRIVE_FULL in head.headers for head in heads.values()) < needed:
             lacks_space.set(True)
-        if HTTPStatus.METHOD_NOT_ALLOWED in statuses:
-            return PromiseOutcome.UNKNOWN
         return PromiseOutcome.REFUSED if HTTPStatus.CONFLICT in statuses else PromiseOutcome.NO_QUORUM
 
     def _needed(self, has_body: bool) -> int:
@@ -184,8 +176,6 @@ class PromiseRound:
         return channel.submit(f"{node.name}/{self._place.policy.index}", fields)
 
     def _channel(self, node: ReplicaLocation) -> WriteChannel | None:
-        if not self._sends_records:
-            return None
         address = node.replication_address if self.use_replication else node.address
         return self._services.caller.pool.write_channel(address, self._place.settings.conn_timeout)
 

@@ -28,7 +28,7 @@ from collections.abc import Mapping, Sequence, Set
 from objstore.consistency.quorum import fragment_read_quorum, majority
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.timestamp import Timestamp
-from objstore.http.status import HTTPStatus, is_success
+from objstore.http.status import is_success
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.services import RingLocation, Services
 from objstore.wire.consistency.promise import PROMISE, WritePropagation, abort_headers, plain_headers
@@ -84,8 +84,7 @@ def abort_write(
         calls.send_all(calls.request)
         while calls.active:
             for node, head in calls.wait_for_heads():
-                # A server that does not support the request does not perform read repair either.
-                if is_success(head.status) or head.status == HTTPStatus.METHOD_NOT_ALLOWED:
+                if is_success(head.status):
                     responses[node.id] = WritePropagation.of(head.headers)
                     responded.add(node.index or 0)
                     primaries.update(devices_in(head.headers.get(PRIMARIES)))

@@ -83,7 +83,7 @@ class KeyPromises:
             outcome = promises.accept(stamp, seen, results, has_body=True)
         refusals = [each.headers for each in promises.heads.values() if each.status == HTTPStatus.CONFLICT]
         self.met = max([self.met, *(timestamp_in(headers, CHANGED) for headers in refusals)])
-        if outcome in (PromiseOutcome.NO_QUORUM, PromiseOutcome.UNKNOWN):
+        if outcome is PromiseOutcome.NO_QUORUM:
             raise EntriesUnavailable
         if outcome is not PromiseOutcome.GIVEN:
             return False

@@ -200,7 +200,7 @@ class ClaimedNames:
         partition = ring.partition(self._services.cluster.secrets.digest(ACCOUNT, container))
         nodes = ring.members(partition)
         path = f"{quoted(f'/{partition}/{ACCOUNT}/{container}')}?format=json&{query}"
-        # Without this header, a busy server would leave out the claims that are still in its pending file.
+        # Without this header, a busy server would leave out the claims that it has not merged yet.
         replies = self._calls.request_all(nodes, "GET", path, [(title(WANTS_DIGEST), "yes")])
         responses = [reply for reply in replies if isinstance(reply, Reply)]
         usable = [reply for reply in responses if reply.is_success or reply.status == 404]

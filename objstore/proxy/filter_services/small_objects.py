@@ -2,8 +2,7 @@
 
 The result equals that of a GET of each object. Every object is routed and authorized separately, is requested from a
 primary in its policy's order, and is used only if it is exactly the expected object. If a server is unresponsive,
-fails, has a different object or does not support the request, the caller falls back to a GET, which tries the other
-replicas. A server that does not support COLLECT, such as Swift's, is not sent it again for a while. Small responses are
+fails or has a different object, the caller falls back to a GET, which tries the other replicas. Small responses are
 read whole, and larger ones are streamed (streamed_bodies.py).
 """
 
@@ -34,12 +33,9 @@ from objstore.wire import collect as wire
 from objstore.wire.collect import HELD_BYTES, CollectItem
 from objstore.wire.request import of_policy
 
-RETRY_S = 600.0
-"""How long a server that does not support COLLECT gets GETs instead."""
 _ENCRYPTING = ("keymaster", "kmip_keymaster", "kms_keymaster", "vault_keymaster", "encryption")
 _PLAIN_INSIDE = frozenset({"slo", "dlo", "versioned_writes", "symlink", "proxy_logging", *_ENCRYPTING})
 """The filters that return a plain object (wire/collect.py) exactly as it is stored."""
-_UNSUPPORTED = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED})
 
 Body = memoryview | StreamedBody
 Found = list[Body | None]
@@ -79,7 +75,6 @@ class Collector:
     def __init__(self, services: Services, infos: InfoCache) -> None:
         self._services = services
         self._infos = infos
-        self._refused_until: dict[tuple[str, int], float] = {}
 
     def collect(self, environ: Environ, objects: Sequence[SmallObject], *, source: str) -> Found:
         assert len(objects) <= self.most
@@ -112,7 +107,7 @@ class Collector:
             if placed is None:
                 continue
             place, policy_index, wanted = placed
-            nodes = [node for node in place.order.nearest(place.ring, place.partition) if self._supports_collect(node)]
+            nodes = list(place.order.nearest(place.ring, place.partition))
             known = [batch for node in nodes if (batch := batches.get((policy_index, *_key(node)))) is not None]
             if known:
                 batch = min(known, key=lambda batch: len(batch.wanted))
@@ -135,7 +130,7 @@ class Collector:
             if denial(Request(environ), info.read_acl, info) is not None:
                 return None
             index = object_policy(environ, info)
-            if index is None or info.is_moving or info.for_key(path.obj).has_entries:
+            if index is None or info.is_moving or info.has_versions:
                 return None
             place = self._services.object_place(index, path.account, path.container, path.obj)
         except DomainError:
@@ -144,10 +139,6 @@ class Collector:
             return None
         name = f"/{path.account}/{path.container}/{path.obj}"
         return place, index, CollectItem(str(place.partition), name, known.etag, known.size)
-
-    def _supports_collect(self, node: ReplicaLocation) -> bool:
-        until_s = self._refused_until.get(node.address)
-        return until_s is None or until_s <= self._services.clock.monotonic()
 
     def _gather(self, batches: dict[BackendExchange, _Batch], found: Found, holds: bool) -> None:
         """Collects the responses that arrive before a GET would try the next replica. With `holds`, buffers the
@@ -187,9 +178,7 @@ class Collector:
             self._services.faults.failed(exchange.node, error)
             return ()
         exchange.discard()
-        if head.status in _UNSUPPORTED:
-            self._refused_until[exchange.node.address] = self._services.clock.monotonic() + RETRY_S
-        elif head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._services.faults.refused(exchange.node, head.status)
         return ()
 

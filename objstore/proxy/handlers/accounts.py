@@ -7,7 +7,6 @@ from objstore.core.constraints import check_metadata
 from objstore.core.http.headers import title
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
@@ -19,7 +18,6 @@ from objstore.proxy.handlers import locked_deletions
 from objstore.proxy.handlers.grantees import bind_grantees, show_grantees
 from objstore.proxy.handlers.link_keys import note_key_authors, show_personal_keys
 from objstore.proxy.headers import hide_owner_headers, kept_headers, trace_headers
-from objstore.proxy.identities.store import MARK
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.listings import BadQuery, listing
 from objstore.proxy.responses import failure, write_response
@@ -100,8 +98,6 @@ class AccountHandlers:
         headers += [
             (title(name), value) for name, value in kept_headers(environ, "account") if name.startswith(_SYSMETA)
         ]
-        if self._services.cluster.stored_format < CHECKSUMS_FORMAT and _may_have_directory(environ, account):
-            headers.append((title(f"{_SYSMETA}{MARK}"), "true"))
         headers += [*self._services.lessee_headers, ("Content-Length", "0")]
         request = BackendRequest("PUT", place.path, headers)
         with self._infos.changing(account):
@@ -164,16 +160,6 @@ def _erase_identities(environ: Environ, account: str) -> Response | None:
     except IdentitiesUnavailable:
         return page(HTTPStatus.SERVICE_UNAVAILABLE, "The account's IAM identities could not be deleted. Try again.")
     return None
-
-
-def _may_have_directory(environ: Environ, account: str) -> bool:
-    """Returns whether a missing account may have IAM policies, because its database has vanished without a marker."""
-    identities: IdentityService | None = environ.get(IDENTITIES)
-    try:
-        directory = None if identities is None else identities.directory(owner_of(account))
-    except IdentitiesUnavailable:
-        return True
-    return directory is not None and directory.account == account
 
 
 def _account(path: ClientPath) -> str:

@@ -11,7 +11,6 @@ from dataclasses import asdict
 
 from objstore import __version__
 from objstore.config.cluster import Cluster
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.request import Request
@@ -45,7 +44,7 @@ def register(cluster: Cluster, settings: ProxySettings) -> None:
         strict_cors_mode=settings.strict_cors_mode,
         policies=policies,
         storage_classes=sorted(cluster.policies.by_class),
-        imported_version_ids=cluster.stored_format >= CHECKSUMS_FORMAT,
+        imported_version_ids=True,
         allow_account_management=settings.allow_account_management,
         account_autocreate=settings.account_autocreate,
         allow_open_expired=settings.allow_open_expired,

@@ -52,7 +52,7 @@ class Leftovers:
 
         Returns the change to execute, or None if too few servers respond.
         """
-        if change.container.has_entries and all(self.remove_outlived(change, is_of_key=True) for _ in range(ATTEMPTS)):
+        if change.container.has_versions and all(self.remove_outlived(change, is_of_key=True) for _ in range(ATTEMPTS)):
             return None
         addition, named = change.addition, change
         if addition is not None and not addition.is_null and (wanted := addition.fixed or addition.original):

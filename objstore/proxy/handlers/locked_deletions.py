@@ -16,12 +16,12 @@ from objstore.proxy.responses import failure
 
 
 def container_refusal(infos: InfoCache, environ: Environ, account: str, container: str) -> Response | None:
-    """Refuses to delete a bucket with object lock before its versions container, which must be empty for that."""
+    """Refuses to delete a bucket with object lock while the upgrade keeps versions of it in their old container."""
     info = infos.container(environ, account, container)
-    if info.has_object_lock and not info.has_entries:
+    if info.has_object_lock and info.has_kept_keys:
         info = infos.container(environ, account, versions_container(container), fresh=True)
         if info.exists:
-            return page(HTTPStatus.CONFLICT, "The container still has object versions. List them with ?versions.")
+            return page(HTTPStatus.CONFLICT, "The container still has object versions. Run `objstore upgrade`.")
     return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_unavailable(info) else None
 
 

@@ -33,7 +33,6 @@ from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
 from objstore.storage.metadata_merge import S3_ATTRIBUTES
 
-_VERSION_LINK_KEY = "HTTP_X_OBJECT_SYSMETA_VERSIONS_SYMLINK"
 _POLICY_KEY = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
 _UNGUARDED = LockRefused(
     "ServiceUnavailable",
@@ -45,10 +44,7 @@ def put_refusal(environ: Environ, container: ContainerInfo) -> Response | None:
     """Refuses a PUT whose lock would not be enforced, or that has passed the object layer without becoming a
     version. Both happen if a filter had outdated container info. The reconciler, which names a policy, is exempt."""
     is_unguarded = LOCK_KEY in environ and not container.holds_locks
-    if container.has_entries:
-        has_passed = LOCK_APPLIED in environ or RESERVED in environ["PATH_INFO"]
-    else:
-        has_passed = _VERSION_LINK_KEY in environ
+    has_passed = container.has_versions and (LOCK_APPLIED in environ or RESERVED in environ["PATH_INFO"])
     is_unversioned = container.has_object_lock and not has_passed and _POLICY_KEY not in environ
     return lock_refusal(_UNGUARDED) if is_unguarded or is_unversioned else None
 
@@ -65,7 +61,7 @@ def is_post_guarded(change: ObjectChange) -> bool:
     tags = environ.get(environ_key(TAGS_HEADER))
     if CHANGED_TAGS in info.sysmeta and (tags is None or isinstance(tags, _Carried)):
         return True
-    if info.has_entries and (HIDES_VERSIONS in info.sysmeta or SHARES_BODIES in info.sysmeta):
+    if info.has_versions and (HIDES_VERSIONS in info.sysmeta or SHARES_BODIES in info.sysmeta):
         return True
     return OBJECT_ACLS in info.sysmeta or environ_key(OBJECT_ACL) in environ
 

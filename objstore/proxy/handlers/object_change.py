@@ -22,13 +22,10 @@ from objstore.core.entries import entry_name, key_of
 from objstore.core.format_conversion import CONVERTS
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
-from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.replicas import void_tombstone
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import parse_version_name
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import ON_CONFLICT, ConflictRule
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
@@ -146,11 +143,6 @@ class ObjectChange(NamedTuple):
         return self.place.settings.is_strong and not _has_own_timestamp(self.request)
 
     @property
-    def is_tentative(self) -> bool:
-        """Whether the same holds for a timestamp that a filter has chosen. The filter then does the retrying."""
-        return self.place.settings.is_strong and self.request.environ.get(ON_CONFLICT) is ConflictRule.TENTATIVE
-
-    @property
     def own_timestamp(self) -> Timestamp | None:
         """The timestamp that an internal client has supplied, or None."""
         return self.stamp if _has_own_timestamp(self.request) else None
@@ -199,7 +191,7 @@ class ObjectChanges:
             return self._write_in_one_policy(change, comparison, write)
         if comparison is not None:
             return comparison.execute(change.own_timestamp, write)
-        if change.is_strictly_ordered or change.is_tentative:
+        if change.is_strictly_ordered:
             return self._write_in_order(change, write)
         return write_with_retries(request, self._services.clock, change.stamp, lambda stamp: write(WriteAttempt(stamp)))
 
@@ -290,7 +282,6 @@ class ObjectChanges:
             match attempts.decide(
                 stands=partial(is_done_by_quorum, written, method),
                 may_be_read=lambda: not self.is_withdrawn(change, stamp, written),
-                has_fixed_time=change.is_tentative,
             ):
                 case ConflictOutcome.STANDS:  # It also passes a later write that only a minority has.
                     again = self.if_unchanged(change, stamp, retry_at, write)
@@ -302,12 +293,6 @@ class ObjectChanges:
                 case ConflictOutcome.IN_DOUBT:
                     # A conditional write may have missed this one. Only a POST cannot have changed its condition.
                     return self.unabortable_outcome(change, stamp, written, is_ordered=is_ordered and method == "POST")
-                case ConflictOutcome.REFUSED:
-                    # The filter may count the write as overwritten, so listings must include the write that it met.
-                    is_settled = self._has_met_only_posts(change, stamp) or self.is_successor_listed(
-                        change, stamp, written
-                    )
-                    return failure(HTTPStatus.CONFLICT if is_settled else HTTPStatus.SERVICE_UNAVAILABLE)
                 case ConflictOutcome.GIVEN_UP:
                     return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             is_ordered = is_ordered or meets_every_majority(written, written.counted_replies)
@@ -322,13 +307,6 @@ class ObjectChanges:
             resolve,
             lambda written: written.counted_replies,
         )
-
-    def _has_met_only_posts(self, change: ObjectChange, stamp: Timestamp) -> bool:
-        """Returns whether the object's body is still older than a refused write, which therefore has no successor."""
-        request = BackendRequest("HEAD", change.place.path, plain_headers(self.headers(change)))
-        found = reader_of(self._services, change.place, change.is_replicated).head(request, is_newest=True)
-        times = ReplicaTimes.of(found.is_found, found.headers)
-        return found.is_found and times.data < stamp <= times.touched
 
     def unabortable_outcome(
         self, change: ObjectChange, stamp: Timestamp, written: ReplicatedWrite, *, is_ordered: bool = False
@@ -419,7 +397,7 @@ class ObjectChanges:
         request, place, names = change.request, change.place, change.names
         if not is_guarded(names[0], names[1], change.container) or request.method == "POST":
             return None
-        if _creates_version(change) or CONVERTS in request.environ:
+        if CONVERTS in request.environ:
             return None
         reader = reader_of(self._services, place, change.is_replicated)
         now = partial(replica_time, self._services, place, change.is_replicated)
@@ -556,9 +534,7 @@ class ObjectChanges:
                 self._add_queue(found, queue, servers, replicated, is_coded)
             return [BackendRequest(method, place.path, headers, body) for headers in found]
 
-        if change.policy_index in self._services.batched_policies:
-            return BatchablePlan(requests, method, common, obj, change.policy_index, databases)
-        return requests
+        return BatchablePlan(requests, method, common, obj, change.policy_index, databases)
 
     def row_places(self, change: ObjectChange) -> dict[str, RingLocation]:
         """Returns the databases that get the row, by account/container. The listed one comes first."""
@@ -612,18 +588,6 @@ def _row_headers(
         target_headers(CONTAINER, partition, nodes, use_replication=replicated)
         for nodes in (for_every_slot(assigned, ring.primaries(partition)) if is_coded else assigned)
     ]
-
-
-def _creates_version(change: ObjectChange) -> bool:
-    """Returns whether a PUT stores a version with the timestamp in its name.
-
-    Such a PUT removes nothing, because no object of that name has an earlier timestamp.
-    """
-    request, (_, container, name) = change.request, change.names
-    if request.method != "PUT" or not container.startswith(VERSIONS_PREFIX) or not _has_own_timestamp(request):
-        return False
-    parsed = parse_version_name(name)
-    return parsed is not None and parsed[1] == change.stamp.internal
 
 
 def _has_own_timestamp(request: Request) -> bool:

@@ -4,8 +4,6 @@ A body of up to SMALL_PUT_BYTES is read first, so that it can be sent together w
 one that can travel as write records, while the worker has memory for it (proxy/write/body_budget.py). Any other body
 is staged on the drives, from shared memory (local_staging.py) or as a stream (staged_upload.py, both in proxy/write/).
 Either way, the same write follows.
-
-Only servers that take no staged body get a PUT with footers, which is opened with its timestamp and cannot be repeated.
 """
 
 import hashlib
@@ -20,39 +18,34 @@ from objstore.core.http.headers import environ_key, title
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import ID_TAKEN, follow_up_timestamp
+from objstore.core.version_names import follow_up_timestamp
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, ON_CONFLICT, UPLOAD_FOOTERS, ConflictRule
+from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS
 from objstore.http.wsgi.free_space import is_part_of_deletion
 from objstore.http.wsgi.hooks import BeforeCommit, BodyCheck, OverwriteCondition
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.object_access.unversioned_writes import NOT_WRITTEN
-from objstore.proxy.consistency.conditional_write import TOO_LATE, WriteAttempt, is_conditional, may_be_stored
+from objstore.proxy.consistency.conditional_write import WriteAttempt, is_conditional
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.entry_additions import EntryAddition
 from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges, WriteComparison
 from objstore.proxy.moves.write import SpanningWrite
-from objstore.proxy.policy_types.interface import ObjectUpload
 from objstore.proxy.responses import failure, replaced_stub, replaced_upload
 from objstore.proxy.services import Services
 from objstore.proxy.write.body_budget import BodyBudget
 from objstore.proxy.write.local_staging import LocalStaging, LocalUpload
-from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteReply
+from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.staged_upload import StagedObject, StagedUpload
 from objstore.proxy.write.ties import TieBreaker
 from objstore.proxy.write.timestamps import (
     Overwritten,
     Sent,
     WriteOutcome,
-    is_done_by_quorum,
     timestamp_after_upload,
-    write_with_retries,
 )
-from objstore.proxy.write.update_targets import Headers
 from objstore.wire.container_update import ROW_ETAG
-from objstore.wire.object_put import SAME_WRITE
 from objstore.wire.object_read import CHANGED
 from objstore.wire.shared_upload import SHARED_MEMORY
 
@@ -96,7 +89,7 @@ class ObjectPuts:
             return self._put_large(change, length)
         if length <= SMALL_PUT_BYTES:
             return self._put_small(change, length)
-        if change.policy_index in self._services.batched_policies and self._budget.take(change.place, length):
+        if self._budget.take(change.place, length):
             try:
                 return self._put_small(change, length)
             finally:
@@ -172,7 +165,7 @@ class ObjectPuts:
         if (later := self._changes.with_current_move(change)) is not change:
             change, conditional = later, self.comparison(later)
         changes, ties = self._changes, self._ties
-        may_tie = change.policy_index in self._services.batched_policies and change.is_strictly_ordered
+        may_tie = change.is_strictly_ordered
         if ties.absent and may_tie and conditional is None:
             change = change._replace(stamp=ties.distinct(change.place, change.stamp))
         timestamps: list[Timestamp] = []
@@ -226,55 +219,41 @@ class ObjectPuts:
         refused = refusal_before_body(change.request, conditional)
         if refused is not None:
             return refused
+        is_strong = conditional is not None
         if length is not None and self._may_stage_locally(change, length):
             with self._local.upload(change.place, length) as local:
                 if local is not None:
-                    return self._put_local(change, length, conditional, local)
-        return self._put_streamed(change, length, conditional)
+                    return self._put_local(change, length, local, is_strong=is_strong)
+        return self._put_streamed(change, length, is_strong=is_strong)
 
     def _may_stage_locally(self, change: ObjectChange, length: int) -> bool:
         """Returns False if the servers need the headers of STAGE, or should be able to refuse the body in advance."""
         services, environ = self._services, change.request.environ
-        if change.policy_index not in services.batched_policies or length > services.cluster.limits.max_file_size:
+        if length > services.cluster.limits.max_file_size:
             return False
-        is_special = change.own_timestamp is not None or change.is_replicated or is_part_of_deletion(environ)
+        is_special = change.is_replicated or is_part_of_deletion(environ)
         return not is_special and not services.errors.count_full(change.place.primaries)
 
-    def _put_local(
-        self, change: ObjectChange, length: int, conditional: WriteComparison | EntryAddition | None, local: LocalUpload
-    ) -> Response:
+    def _put_local(self, change: ObjectChange, length: int, local: LocalUpload, *, is_strong: bool) -> Response:
         self._open_channels(change)
         local.receive(change.request.body)
         staged = local.stage(change.policy_index)
         if staged is not None:
             return self._write_staged(change, staged, local.etag)
         change.request.environ["wsgi.input"] = IteratorInput(map(bytes, local.pieces), length)
-        return self._put_streamed(change, length, conditional)
+        return self._put_streamed(change, length, is_strong=is_strong)
 
-    def _put_streamed(
-        self, change: ObjectChange, length: int | None, conditional: WriteComparison | EntryAddition | None
-    ) -> Response:
-        if change.policy_index in self._services.batched_policies:
-            writer, headers = self._changes.writer(change), self._staging_headers(change)
-            with self._local.window(change.place, length) as window:
-                headers += [] if window is None else [(title(SHARED_MEMORY), window.address)]
-                with closing(writer.stage(headers, length, is_strong=conditional is not None)) as staging:
-                    if not staging.is_declined:
-                        staging.upload.window = window
-                        return self._put_staged(change, length, staging)
-        if isinstance(conditional, EntryAddition):
-            self._services.logger.error("policy=%d: a large version needs the packed engine", change.policy_index)
-            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        return self._put_with_footers(change, length, conditional)
-
-    def _staging_headers(self, change: ObjectChange) -> Headers:
-        """Returns the headers of the PUT that concern its body, or that let a server refuse it in advance."""
-        is_fixed = change.own_timestamp is not None
-        return [
+    def _put_streamed(self, change: ObjectChange, length: int | None, *, is_strong: bool) -> Response:
+        headers = [
             (name, value)
             for name, value in self._changes.headers(change)
-            if name in _IN_STAGE or name.startswith("X-Backend-") or (is_fixed and name == "X-Timestamp")
+            if name in _IN_STAGE or name.startswith("X-Backend-")
         ]
+        with self._local.window(change.place, length) as window:
+            headers += [] if window is None else [(title(SHARED_MEMORY), window.address)]
+            with closing(self._changes.writer(change).stage(headers, length, is_strong=is_strong)) as staging:
+                staging.upload.window = window
+                return self._put_staged(change, length, staging)
 
     def _put_staged(self, change: ObjectChange, length: int | None, staging: StagedUpload) -> Response:
         upload, limit_bytes = staging.upload, self._services.cluster.limits.max_file_size
@@ -295,115 +274,14 @@ class ObjectPuts:
             change = change._replace(stamp=timestamp_after_upload(change.stamp, self._services.clock, change.expires))
         return self._write(change, self.comparison(change), staged, etag)
 
-    def _put_with_footers(
-        self, change: ObjectChange, length: int | None, conditional: WriteComparison | None
-    ) -> Response:
-        change, upload = self._opened(change, length, is_strong=conditional is not None)
-        if not upload.is_open:
-            if _has_taken_id(change, upload.write):
-                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-            has_conflict = upload.write.reply_for(HTTPStatus.CONFLICT) is not None
-            if has_conflict and conditional is not None and is_conditional(change.request):
-                # It cannot count as stored and overwritten, because the later write may have had the same condition.
-                return refusal_before_body(change.request, conditional) or failure(HTTPStatus.CONFLICT)
-            return self._refusal(change, upload.write)
-        try:
-            return self._relayed(change, length, upload, conditional)
-        finally:
-            upload.abandon()
-
-    def _relayed(
-        self, change: ObjectChange, length: int | None, upload: ObjectUpload, conditional: WriteComparison | None
-    ) -> Response:
-        if not upload.relay(change.request.body, self._services.cluster.limits.max_file_size, length):
-            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        etag = upload.etag
-        try:
-            footers = upload_footers(change.request, etag)
-        except EtagMismatch:
-            return _mismatch(change.stamp)
-        refused = self._refusal_before_commit(change)
-        if (later := self._changes.with_current_move(change)) is not change:
-            change, conditional = later, self._changes.comparison(later)
-        if refused is None and isinstance(conditional, SpanningWrite):
-            return self._finish_in_move(change, upload, conditional, footers)
-        if conditional is None and change.is_strictly_ordered:
-            # Order the PUT after writes made during the upload, which may have been conditional or POSTs.
-            ended = timestamp_after_upload(change.stamp, self._services.clock)
-            if ended > change.stamp and upload.date(ended):
-                change = change._replace(stamp=ended)
-        attempt = refused or (WriteAttempt(change.stamp) if conditional is None else conditional.admit(change.stamp))
-        if isinstance(attempt, Response):
-            return attempt
-        if conditional is not None and self._changes.has_missed_move(change):
-            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        return self._finish(change, upload, attempt, footers)
-
-    def _finish_in_move(
-        self, change: ObjectChange, upload: ObjectUpload, ordering: SpanningWrite, footers: Mapping[str, str]
-    ) -> Response:
-        """Commits an upload with a timestamp that follows the writes of both policies."""
-        attempt = ordering.admit(change.own_timestamp)
-        if isinstance(attempt, Response):
-            return attempt
-        try:
-            if attempt.stamp != change.stamp and not upload.date(attempt.stamp):
-                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-            return self._finish(change._replace(stamp=attempt.stamp), upload, attempt, footers, ordering.release)
-        finally:
-            ordering.release()
-
-    def _finish(
-        self,
-        change: ObjectChange,
-        upload: ObjectUpload,
-        attempt: WriteAttempt,
-        footers: Mapping[str, str],
-        when_written: Callable[[], None] = lambda: None,
-    ) -> Response:
-        status = upload.finish({**footers, **dict(attempt.headers)}, is_promised=attempt.is_promised)
-        when_written()
-        if attempt.is_promised and (status in TOO_LATE or attempt.may_have_lost(upload.write)):
-            # The body is consumed, so only the client can retry.
-            self._check_container(change, change.stamp)
-            return failure(HTTPStatus.SERVICE_UNAVAILABLE if may_be_stored(upload.write) else HTTPStatus.CONFLICT)
-        return self._stored(change, change.stamp, upload.write, upload.etag)
-
-    def _opened(
-        self, change: ObjectChange, length: int | None, *, is_strong: bool
-    ) -> tuple[ObjectChange, ObjectUpload]:
-        """Opens an upload, retrying with a later timestamp if a replica has a newer write. The upload can fail to
-        open."""
-        writer, request = self._changes.writer(change), change.request
-        needs_footers = UPLOAD_FOOTERS in request.environ or request.environ.get(_ROW_ETAG_KEY, "")[:1] == ";"
-        uploads: list[ObjectUpload] = []
-
-        def open_at(stamp: Timestamp) -> ReplicatedWrite:
-            if uploads:
-                uploads[-1].abandon()
-            attempt = change._replace(stamp=stamp)
-            planner, headers = partial(self._changes.plan, attempt), self._changes.headers(attempt)
-            uploads.append(writer.upload(planner, headers, length, needs_footers=needs_footers, is_strong=is_strong))
-            return uploads[-1].write
-
-        def replies_of(write: ReplicatedWrite) -> list[WriteReply]:
-            # The servers that were ready for a refused upload will not store it, so they do not let it stand.
-            return [*write.replies, *(write.ready_heads if uploads[-1].is_open else ())]
-
-        opened = write_with_retries(request, self._services.clock, change.stamp, open_at, replies_of)
-        return change._replace(stamp=opened.stamp), uploads[-1]
-
     def _stored(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str) -> Response:
         """Returns the response to a PUT whose body has been sent with this timestamp."""
         status = write.status
         # A failed conditional PUT cannot count as overwritten, because the later write may have had the same condition.
         is_in_doubt = status == HTTPStatus.SERVICE_UNAVAILABLE and is_conditional(change.request)
-        if _has_taken_id(change, write) and self._gives_up_id(change, stamp, write):
-            return page(HTTPStatus.CONFLICT, headers={ID_TAKEN: "true"})
-        if is_in_doubt or _has_taken_id(change, write):
-            status = HTTPStatus.SERVICE_UNAVAILABLE
-        else:
-            status = self._settled(change, stamp, write, status)
+        status = HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt else write.settled(status)
+        if status == HTTPStatus.CONFLICT and not self._changes.is_successor_listed(change, stamp, write):
+            status = HTTPStatus.SERVICE_UNAVAILABLE  # Listings must include the write that has overwritten it.
         if is_success(status):
             status = HTTPStatus.CREATED  # The commit of a fragment gets 202 if a later write has replaced it.
             is_listed = self._changes.is_visible(change, stamp, write, etag)
@@ -415,35 +293,6 @@ class ObjectPuts:
         response = _put_response(status, etag, stamp)
         response.headers |= replaced_upload(write) | replaced_stub(write)
         return response
-
-    def _gives_up_id(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite) -> bool:
-        """Returns whether a version that shares its id with another write is certain never to be read.
-
-        If a quorum has this version, the other write has not been acknowledged. One tombstone then removes both.
-        """
-        if not change.place.settings.is_strong:
-            return False
-        if is_done_by_quorum(write, "PUT"):
-            return is_success(self._changes.roll_back(change, stamp).status)
-        replies = (*write.prepare_replies, *write.counted_replies)
-        refusals = [each for each in replies if each.status == HTTPStatus.CONFLICT and SAME_WRITE not in each.headers]
-        return len({each.slot for each in refusals if each.is_primary}) >= write.quorum.quorum
-
-    def _refusal(self, change: ObjectChange, write: ReplicatedWrite) -> Response:
-        """Returns the response when no body was sent. One replica's failed precondition or conflict decides for all."""
-        statuses = {reply.status for reply in write.replies}
-        if HTTPStatus.PRECONDITION_FAILED in statuses:
-            return page(HTTPStatus.PRECONDITION_FAILED)
-        if HTTPStatus.CONFLICT in statuses:
-            return _put_response(self._settled(change, change.stamp, write, HTTPStatus.CONFLICT), "", change.stamp)
-        return failure(write.status)
-
-    def _settled(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, status: int) -> int:
-        """Works like ReplicatedWrite.settled(), but a 409 also requires that listings include the later write."""
-        status = write.settled(status)
-        if status == HTTPStatus.CONFLICT and not self._changes.is_successor_listed(change, stamp, write):
-            return HTTPStatus.SERVICE_UNAVAILABLE
-        return status
 
     def _check_container(self, change: ObjectChange, stamp: Timestamp) -> int | None:
         """Checks the container as ContainerDeletions.doubt does, and rolls the PUT back if the container is gone.
@@ -474,11 +323,6 @@ def _is_checked_early(request: Request, length: int) -> bool:
     hook = request.environ.get(BEFORE_COMMIT)
     is_harmless = hook is None or (isinstance(hook, BodyCheck) and length <= SMALL_PUT_BYTES)
     return request.header("expect") is not None or not is_harmless
-
-
-def _has_taken_id(change: ObjectChange, write: ReplicatedWrite) -> bool:
-    """Returns whether the write is a new version whose id another write may have too."""
-    return change.request.environ.get(ON_CONFLICT) is ConflictRule.UNIQUE and write.has_conflict
 
 
 def _completed(request: Request, start: bytes, length: int) -> bytes:
@@ -517,8 +361,7 @@ def _put_response(status: int, etag: str, stamp: Timestamp) -> Response:
         return Response(status, {"content-type": HTML, "etag": etag, **times})
     if status == HTTPStatus.CONFLICT:
         # A newer object exists, so this one counts as accepted and overwritten.
-        headers = {**times, **({"etag": etag} if etag else {})}
-        return page(HTTPStatus.ACCEPTED, "The request is accepted for processing.", headers)
+        return page(HTTPStatus.ACCEPTED, "The request is accepted for processing.", {**times, "etag": etag})
     if status == HTTPStatus.UNPROCESSABLE_ENTITY:
         # The client's body was correct, so it was corrupted between the proxy and the servers.
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)

@@ -78,7 +78,7 @@ class ObjectReads:
         account, container, obj = path.account, path.container, path.obj
         assert account is not None and container is not None and obj is not None
         services, environ = self._services, request.environ
-        info = self._deletions.wait_for_info(request, account, container).for_key(obj)
+        info = self._deletions.wait_for_info(request, account, container)
         denied = denial(request, None if names_entry(obj) else info.read_acl, info)
         denied = denied or self.kept_key_refusal(request, path, info)
         if denied is not None:
@@ -93,7 +93,7 @@ class ObjectReads:
         headers = [("X-Timestamp", began.internal), policy, *own, *trace_headers(environ)]
         if services.settings.allow_open_expired and is_true(environ.get("HTTP_X_OPEN_EXPIRED")):
             headers.append(OPENS_EXPIRED)
-        if info.has_entries and not names_policy(environ):
+        if info.has_versions and not names_policy(environ):
             if index not in services.majority_policies:
                 raise RetryNeeded(VERSIONS_ARE_NEW)
             return self._read_entry(request, path, info, headers, began, lost_stub)

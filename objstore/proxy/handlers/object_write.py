@@ -29,7 +29,6 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
-from objstore.proxy.handlers.converted_keys import conversion_refusal
 from objstore.proxy.handlers.expiry import delete_at
 from objstore.proxy.handlers.import_gaps import write_refusal
 from objstore.proxy.handlers.key_writes import KeyWrites
@@ -123,14 +122,7 @@ class ObjectWrites:
         is_refused = response.status == HTTPStatus.PRECONDITION_FAILED
         if is_refused and self._leftovers.remove_outlived(change, is_of_key=is_of_key):
             return retry_needed("An interrupted upload to the deleted bucket of this name was in the way. Try again.")
-        return self._acknowledged(change, response)
-
-    def _acknowledged(self, change: ObjectChange, response: Response) -> Response:
-        """Returns the response to a write, unless a conversion of its key may have missed the write."""
-        if response.status == HTTPStatus.GONE:
-            return retry_needed(_DELETED)
-        is_done = is_success(response.status) or response.status == HTTPStatus.NOT_FOUND
-        return (conversion_refusal(self._infos, change) if is_done else None) or response
+        return _retried_if_gone(response)
 
     def _put_object(self, change: ObjectChange, length: int | None) -> Response:
         environ = change.request.environ
@@ -170,7 +162,7 @@ class ObjectWrites:
             return refused
         change = self._change(request, path, *authorized, may_expire=True)
         post = self._keys.post if _is_of_key(change, path) else self._post_object
-        return self._acknowledged(change, post(change))
+        return _retried_if_gone(post(change))
 
     def _post_object(self, change: ObjectChange) -> Response:
         return self._last_check(change) or self._where_stored(change, self._post)
@@ -184,12 +176,11 @@ class ObjectWrites:
         if info.status == HTTPStatus.NOT_FOUND and change.container.exists and self._infos.is_strong:
             return failure(HTTPStatus.NOT_FOUND)
         if info.is_plain:
-            return conversion_refusal(self._infos, change)
-        if (refused := versioning_refusal(environ, info) or conversion_refusal(self._infos, change)) is not None:
+            return None
+        if (refused := versioning_refusal(environ, info)) is not None:
             return refused
         if CONVERTS in environ:
             return None
-        info = info.for_key(change.names[2])
         if not info.has_snapshots:
             is_unknown = not info.exists and is_unavailable(info) and self._infos.is_strong
             return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_unknown else None
@@ -313,9 +304,9 @@ class ObjectWrites:
         change = self._change(request, path, *authorized, may_expire=False)
         if (refused := self._last_check(change)) is not None:
             return refused
-        if change.container.has_entries and not (names_policy(request.environ) or CONVERTS in request.environ):
-            return self._acknowledged(change, self._keys.delete(change, names_entry=not _is_of_key(change, path)))
-        return self._acknowledged(change, self._delete_object(change))
+        if change.container.has_versions and not (names_policy(request.environ) or CONVERTS in request.environ):
+            return _retried_if_gone(self._keys.delete(change, names_entry=not _is_of_key(change, path)))
+        return _retried_if_gone(self._delete_object(change))
 
     def _delete_object(self, change: ObjectChange) -> Response:
         self._state_admission(change)
@@ -351,9 +342,6 @@ class ObjectWrites:
             info = self._deletions.wait_for_info(request, account, container)
         else:
             info = self._infos.container(request.environ, account, container)
-        # The conversion names single entries, and the bucket then guards the locks of its null entries.
-        is_converted = CONVERTS in request.environ and info.has_versions
-        info = info.in_format(is_native=True) if is_converted else info.for_key(path.obj or "")
         denied = denial(request, None if names_entry(path.obj or "") else info.write_acl, info)
         denied = denied or self._reads.kept_key_refusal(request, path, info)
         denied = denied or write_refusal(request, path, info, self._reads.read)
@@ -372,7 +360,7 @@ class ObjectWrites:
         """Builds the change. Raises BadRequest for an invalid expiry time, or RetryNeeded."""
         if (
             index not in self._services.majority_policies
-            and container.has_entries
+            and container.has_versions
             and not names_policy(request.environ)
         ):
             raise RetryNeeded(VERSIONS_ARE_NEW)
@@ -415,6 +403,11 @@ def _reserved_type_refusal(content_type: str) -> Response | None:
     return None
 
 
+def _retried_if_gone(response: Response) -> Response:
+    """Has the client repeat a write whose container has been deleted meanwhile."""
+    return retry_needed(_DELETED) if response.status == HTTPStatus.GONE else response
+
+
 def _post_response(outcome: Overwritten | Response) -> Response:
     if isinstance(outcome, Response):
         return outcome
@@ -440,4 +433,4 @@ def _keeps_time(change: ObjectChange) -> bool:
 
 def _is_of_key(change: ObjectChange, path: ClientPath) -> bool:
     """Returns whether a request concerns the current entry of a key, and not one stored object."""
-    return change.container.has_entries and not (names_entry(path.obj or "") or names_policy(change.request.environ))
+    return change.container.has_versions and not (names_entry(path.obj or "") or names_policy(change.request.environ))

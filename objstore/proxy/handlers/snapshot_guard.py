@@ -11,7 +11,6 @@ from objstore.core.entries import key_of
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.snapshots import catalog_of, is_plain_state
-from objstore.core.version_names import parse_version_name
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.object_access.bound import BoundStore
@@ -30,15 +29,11 @@ class SnapshotGuard:
         self._first_seen_s = lru_cache(maxsize=1024)(lambda *snapshot: store.clock.monotonic())
 
     def before_change(self, environ: Environ, name: ClientPath, info: ContainerInfo) -> Response | None:
-        """Pins the key before a PUT or DELETE of it, or a DELETE of one of its versions. Returns a refusal or None."""
-        key, catalog = name, catalog_of(info.sysmeta)
-        if (bucket := visible_container(name.container or "")) != name.container:
-            version = parse_version_name(name.obj or "")
-            if version is None or environ["REQUEST_METHOD"] == "PUT":
-                return None
-            key = name._replace(container=bucket, obj=version[0])
-        elif info.has_entries:
-            key = name._replace(obj=key_of(name.obj or ""))
+        """Pins the key before a PUT or DELETE of it, or of one of its entries. Returns a refusal or None."""
+        bucket, catalog = name.container or "", catalog_of(info.sysmeta)
+        if visible_container(bucket) != bucket:
+            return None  # Snapshots do not cover hidden containers.
+        key = name._replace(obj=key_of(name.obj or "")) if info.has_versions else name
         latest = catalog.snapshots[-1]
         if not latest.is_ready:
             # Another proxy could otherwise put a write that follows this one into the snapshot.

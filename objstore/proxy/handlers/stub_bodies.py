@@ -1,7 +1,5 @@
 """Stores and deletes the bodies to which stubs refer (core/stubs.py). They are ordinary objects with ordinary rows."""
 
-import math
-
 from objstore.core.names import wsgi_of
 from objstore.core.stubs import ClassUnsupported, Names, Stub
 from objstore.http.body import RequestBody
@@ -15,17 +13,11 @@ from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.info_cache import InfoCache
-from objstore.proxy.lock_servers import outdated_servers
 from objstore.proxy.responses import failure
 from objstore.proxy.services import uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import Sent
-from objstore.runtime import green
 from objstore.wire import container_change
-from objstore.wire.stubs import KNOWS_STUBS
-
-_SUPPORT_S = 600.0
-"""How long a worker relies on its last check of the object servers."""
 
 
 class ClassBodies:
@@ -37,21 +29,11 @@ class ClassBodies:
         self._changes = changes
         self._puts = puts
         self._containers = ContainerWrites(infos.services, infos)
-        self._supported_until_s = -math.inf
 
     def check_support(self, *policy_indexes: int) -> None:
-        """Raises ClassUnsupported unless these policies can keep stubs and bodies.
-
-        The servers of all policies are checked, because a bucket can move to any of them with its stubs.
-        """
-        services = self._services
-        places = {each.index: services.object_place(each.index, "a", "c", "o") for each in services.cluster.policies}
-        if not services.strong_policies.issuperset(policy_indexes):
+        """Raises ClassUnsupported unless these policies can keep stubs and bodies."""
+        if not self._services.strong_policies.issuperset(policy_indexes):
             raise ClassUnsupported("Storage classes need consistency = strong, for the cluster and for both policies.")
-        if green.monotonic() >= self._supported_until_s:
-            if any(outdated_servers(services, place, KNOWS_STUBS)[0] for place in places.values()):
-                raise ClassUnsupported("Some object servers run Swift, which has no storage classes.")
-            self._supported_until_s = green.monotonic() + _SUPPORT_S
 
     def store(
         self,

@@ -28,7 +28,6 @@ from objstore.authz.key_tokens import groups_of
 from objstore.authz.link_keys import LinkHolders
 from objstore.authz.namesakes import counted_caller
 from objstore.config.site import SiteFile
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, InfoService, WSGIApp
 from objstore.http.wsgi.hooks import Authorize
@@ -201,11 +200,8 @@ class StoredIdentities:
         if mark is not None and mark.stamp == stamp and clock.monotonic() < mark.until_s:
             return mark.is_set
         info = self._infos.account(environ, account)
-        if info.exists or info.status == HTTPStatus.GONE:
+        if info.exists or info.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
             is_set = MARK in info.sysmeta
-        elif info.status == HTTPStatus.NOT_FOUND:
-            # Without a second copy, an account can vanish and look unused.
-            is_set = self._services.cluster.stored_format < CHECKSUMS_FORMAT
         else:
             is_set = info.is_damaged or mark is None or mark.is_set
         if len(self._marks) >= _CACHED_MAX:

@@ -50,7 +50,7 @@ def _listed(infos: InfoCache, environ: Environ, key: Names, least: Timestamp) ->
 
 
 def _stored(infos: InfoCache, environ: Environ, key: Names, least: Timestamp) -> Iterator[str]:
-    """A move can have put the entry into any policy that supports entries."""
-    for index in sorted(infos.services.batched_policies):
-        ids = KeySurvey(infos.services, environ, key, index).stored_ids(least.ticks)
+    """A move can have put the entry into any policy."""
+    for policy in infos.services.cluster.policies:
+        ids = KeySurvey(infos.services, environ, key, policy.index).stored_ids(least.ticks)
         yield from (entry_name(key[2], Timestamp(at)) for at in sorted(ids) if ids[at])

@@ -4,13 +4,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from objstore.core.bucket_move import MoveInProgress, hidden_containers, move_towards
-from objstore.core.format_conversion import NEEDS_SWIFT_FORMAT
 from objstore.core.policy import Policy
 from objstore.core.sizes import describe_size
 from objstore.core.stubs import Stub
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.moves import StoredRecord
-from objstore.peers.exchange import BackendRequest
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.mover.space import PolicyDrives, SpaceEstimate, estimate_space
 from objstore.proxy.moves.records import MoveRecords
@@ -92,12 +90,8 @@ def plan_move(
     ]
     if not info.is_moving:  # A running move can be reversed whatever else has happened since it was accepted.
         refusals += _bucket_refusals(state, target, list(places.values()))
-        if info.conversion is not None:
-            refusals.append("the bucket's versions are being converted; complete that with `objstore bucket convert`")
-        elif info.has_kept_keys:
+        if info.has_kept_keys:
             refusals.append("some of the bucket's keys have the format of an earlier release; run `objstore upgrade`")
-        elif info.has_entries and not infos.keeps_entries(target.index):
-            refusals.append(NEEDS_SWIFT_FORMAT)
         refusals += _quota_refusals(infos, environ, account, state, target)
         refusals += _server_refusals(survey)
     return MovePlan(space, refusals)
@@ -119,7 +113,7 @@ def _bytes_in_classes(infos: InfoCache, environ: Environ, account: str, bucket: 
 
 
 def _ring_survey(place: RingLocation) -> RingSurvey:
-    return RingSurvey(place.ring, place.settings.is_strong, BackendRequest("HEAD", place.path, []))
+    return RingSurvey(place.ring, place.settings.is_strong)
 
 
 def _placement(policy: Policy, survey: RingSurvey) -> PolicyDrives:
@@ -153,18 +147,14 @@ def _quota_refusals(
 
 def _server_refusals(survey: DriveSurvey) -> Iterator[str]:
     """Requires a response from every drive, because a node that cannot take part would return stale objects."""
-    silent: dict[str, None] = {}
-    outdated: dict[str, None] = {}
-    for found in survey.rings.values():
-        for device in found.drives:
-            if device.id not in found.readable:
-                silent[f"{device.ip}:{device.port}/{device.device}"] = None
-            elif DriveSpace.of(found.responses[device.id]) is None:
-                outdated[f"{device.ip}:{device.port}"] = None
+    silent = {
+        f"{device.ip}:{device.port}/{device.device}": None
+        for found in survey.rings.values()
+        for device in found.drives
+        if device.id not in found.readable
+    }
     if silent:
         yield f"these drives do not respond: {_some(list(silent))}; start their nodes, or remove the drives"
-    if outdated:
-        yield f"these servers run Swift, which cannot move buckets: {_some(list(outdated))}"
 
 
 def _some(names: list[str]) -> str:

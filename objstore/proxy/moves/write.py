@@ -62,10 +62,10 @@ class Rerouted(Exception):
 
 
 class SpanningWrite(PromisedWrite):
-    """The write of one request to the policy `policy_index`. Call release() after a write that admit() began.
+    """The write of one request to the policy `policy_index`.
 
     headers: The headers of the write without its conditions.
-    earliest: The timestamp with which an upload was opened. The write's own is not earlier.
+    earliest: The timestamp that the request has got. The write's own is not earlier.
     """
 
     def __init__(
@@ -122,7 +122,7 @@ class SpanningWrite(PromisedWrite):
     def execute(self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]) -> Sent | Response:
         return write_under_promises(partial(self.admit, fixed), write, self._end_attempt)
 
-    def release(self, *, is_written: bool = True) -> None:
+    def _release(self, *, is_written: bool) -> None:
         """Releases the promises. That of the write's own policy stays if a server may have the write."""
         promised, self._promised = self._promised, []
         for form, promises, stamp in promised:
@@ -130,12 +130,12 @@ class SpanningWrite(PromisedWrite):
                 promises.withdraw(stamp, promises.given)
 
     def _withdraw(self, stamp: Timestamp) -> None:
-        self.release(is_written=False)
+        self._release(is_written=False)
 
     def _end_attempt(self, written: ReplicatedWrite) -> bool:
         """Releases the promises, and returns whether a server may have stored the write."""
         is_written = may_be_applied(written, self._request.method)
-        self.release(is_written=is_written)
+        self._release(is_written=is_written)
         return is_written
 
     def _reader(self) -> SpanningReader:
@@ -208,8 +208,8 @@ class SpanningWrite(PromisedWrite):
         outcome = self._promise_each(stamp)
         if outcome is PromiseOutcome.GIVEN and self._is_record_current():
             return outcome
-        self.release(is_written=False)
-        is_hopeless = outcome in (PromiseOutcome.NO_QUORUM, PromiseOutcome.UNKNOWN) or self._has_lost_container
+        self._release(is_written=False)
+        is_hopeless = outcome is PromiseOutcome.NO_QUORUM or self._has_lost_container
         return PromiseOutcome.NO_QUORUM if is_hopeless else PromiseOutcome.REFUSED
 
     def _promise_each(self, stamp: Timestamp) -> PromiseOutcome:

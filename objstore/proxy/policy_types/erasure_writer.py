@@ -41,31 +41,19 @@ class ErasureWriter:
     ) -> ReplicatedWrite:
         is_strong = order is WriteOrder.PROMISED or self._place.settings.is_strong
         new_write = partial(self._new_write, is_strong=is_strong)
-        write = FragmentWrite(self._services, self._place, self._use_replication, new_write)
-        return self._checking_conflicts(write.run(planner(headers, b""), order, body, etag), headers)
+        fragments = FragmentWrite(self._services, self._place, self._use_replication, new_write)
+        write = fragments.run(planner(headers, b""), order, body, etag)
+        write.is_overwritten = lambda: is_overwritten(self._reader(), self._place.path, headers)
+        return write
 
     def stage(self, headers: Headers, length: int | None, *, is_strong: bool) -> StagedUpload:
-        framing = self._framing(length)
-        return StagedUpload(self._open(staging_plan(self._place.path, headers, framing), framing.boundary, is_strong))
-
-    def upload(
-        self, planner: Planner, headers: Headers, length: int | None, *, needs_footers: bool, is_strong: bool
-    ) -> FragmentUpload:
-        framing = self._framing(length)
-        upload = self._open(planner([*headers, *framing.headers()], b""), framing.boundary, is_strong)
-        self._checking_conflicts(upload.write, headers)
-        return upload
-
-    def _framing(self, length: int | None) -> Framing:
-        archive_size = None if length is None else Layout(self._place.erasure, length).archive_size
-        return Framing(new_boundary(), archive_size, has_commit=True)
-
-    def _open(self, plan: RequestPlan, boundary: str, is_strong: bool) -> FragmentUpload:
         place = self._place
-        new_write = partial(self._new_write, plan, is_strong=is_strong or place.settings.is_strong)
-        upload = FragmentUpload(new_write(), boundary, place.erasure, new_write)
-        upload.open(place.writing(is_strong=True), needs_footers=True)
-        return upload
+        framing = Framing(new_boundary(), None if length is None else Layout(place.erasure, length).archive_size)
+        plan = staging_plan(place.path, headers, framing)
+        write = self._new_write(plan, is_strong=is_strong or place.settings.is_strong)
+        upload = FragmentUpload(write, framing.boundary, place.erasure)
+        upload.open(place.writing(is_strong=True))
+        return StagedUpload(upload)
 
     def post(self, plan: RequestPlan, order: WriteOrder) -> ReplicatedWrite:
         """Replaces the metadata. If servers have only prepared the object, it is committed and the POST repeated."""
@@ -84,10 +72,6 @@ class ErasureWriter:
     def _new_write(self, plan: RequestPlan, *, is_strong: bool) -> ReplicatedWrite:
         quorum = fragment_write_quorum(self._place.erasure)
         return self._services.new_write(self._place, plan, self._use_replication, {"is_strong": is_strong}, quorum)
-
-    def _checking_conflicts(self, write: ReplicatedWrite, headers: Headers) -> ReplicatedWrite:
-        write.is_overwritten = lambda: is_overwritten(self._reader(), self._place.path, headers)
-        return write
 
     def _reader(self) -> ErasureReader:
         return ErasureReader(self._services, self._place, self._use_replication)

@@ -10,8 +10,6 @@ A reader or writer serves one object during one request (table.py).
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
-from objstore.core.timestamp import Timestamp
-from objstore.http.body import RequestBody
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.staged_upload import StagedObject, StagedUpload
@@ -72,35 +70,6 @@ class ObjectReader(Protocol):
         """Runs a HEAD for the proxy itself. With is_thorough, it queries and repairs all primaries."""
 
 
-class ObjectUpload(Protocol):
-    """A PUT whose body is streamed. If it is open, call relay() and finish(), and then abandon() in any case."""
-
-    @property
-    def is_open(self) -> bool:
-        """Whether enough servers are waiting for the body. Otherwise `write` gives the reason."""
-
-    @property
-    def write(self) -> ReplicatedWrite:
-        """The requests and the responses so far."""
-
-    @property
-    def etag(self) -> str:
-        """The MD5 digest of the bytes that relay() has read."""
-
-    def relay(self, body: RequestBody, limit_bytes: int, length: int | None = None) -> bool:
-        """Sends the whole body, and returns False if too few servers remain. Raises BodyTooLarge and the body's
-        errors."""
-
-    def date(self, stamp: Timestamp) -> bool:
-        """Gives the object a later timestamp. Returns False if a server does not support that."""
-
-    def finish(self, footers: dict[str, str], *, is_promised: bool = False) -> int:
-        """Commits the object with further headers, and returns the status. No server commits it before this call."""
-
-    def abandon(self) -> None:
-        """Breaks off the requests that have not been finished."""
-
-
 class ObjectWriter(Protocol):
     """Changes one object. Each method sends one attempt to all of the object's servers; the handler retries."""
 
@@ -110,15 +79,10 @@ class ObjectWriter(Protocol):
         """Stores a body that is in memory or staged. The writer adds the headers that describe each server's part."""
 
     def stage(self, headers: Headers, length: int | None, *, is_strong: bool) -> StagedUpload:
-        """Opens the transfer of a body for put(). `headers` are those of STAGE; for the rest, see upload()."""
+        """Opens the transfer of a body for put().
 
-    def upload(
-        self, planner: Planner, headers: Headers, length: int | None, *, needs_footers: bool, is_strong: bool
-    ) -> ObjectUpload:
-        """Opens a PUT with footers, for servers that take no staged body.
-
+        headers: The headers of STAGE.
         length: The size of the body, or None if it is unknown.
-        needs_footers: The footers are essential, so servers that do not accept footers are not used.
         is_strong: Forces strong consistency, even if the policy does not have it.
         """
 

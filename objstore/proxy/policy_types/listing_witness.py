@@ -101,9 +101,9 @@ def _page(services: Services, place: RingLocation, use_replication: bool, select
     if not is_success(response.status) or not isinstance(response.body, bytes):
         raise RowsUnavailable
     try:
-        return [object_row_of(item, index) for item in json.loads(response.body)]
+        return [object_row_of(item, index) for item in json.loads(response.body or b"[]")]
     except BadRequest, ValueError, TypeError:
-        return []  # A server of Swift lists no tombstones, and is no witness.
+        raise RowsUnavailable from None
 
 
 def _names_of(place: RingLocation) -> tuple[str, str, str]:

@@ -43,30 +43,19 @@ class ReplicatedWriter:
             # The ETag makes every server verify the body before storing it.
             plan = planner([*headers, ("Etag", etag), framing], body or LAST_CHUNK)
         write = self._run(candidates, plan, order, {"counts_newer_as_stored": True}, stored)
-        if not write.quorum.has_success and write.status == HTTPStatus.CONFLICT:
-            self._check_conflicts(write, headers)  # A later POST or a promise also causes a 409, and replaces no body.
+        if not write.quorum.has_success and write.status == HTTPStatus.CONFLICT and self._place.settings.is_strong:
+            # A later POST or a promise also causes a 409, and replaces no body, so a read must confirm the overwrite.
+            reader = ReplicatedReader(self._services, self._place, self._use_replication)
+            write.is_overwritten = lambda: is_overwritten(reader, self._place.path, headers)
         return write
 
     def stage(self, headers: Headers, length: int | None, *, is_strong: bool) -> StagedUpload:
-        framing = Framing(new_boundary(), length)
-        plan = staging_plan(self._place.path, headers, framing)
-        return StagedUpload(self.open(plan, framing.boundary, needs_footers=True, is_strong=is_strong))
-
-    def upload(
-        self, planner: Planner, headers: Headers, length: int | None, *, needs_footers: bool, is_strong: bool
-    ) -> StreamedUpload:
-        boundary = new_boundary()
-        plan = planner([*headers, *Framing(boundary, length).headers()], b"")
-        upload = self.open(plan, boundary, needs_footers=needs_footers, is_strong=is_strong)
-        if not upload.is_open:  # One replica's 409 is enough to refuse an upload.
-            self._check_conflicts(upload.write, headers)
-        return upload
-
-    def _check_conflicts(self, write: ReplicatedWrite, headers: Headers) -> None:
-        """Makes a refused PUT count as overwritten only if a read confirms that, under strong consistency."""
-        if self._place.settings.is_strong:
-            reader = ReplicatedReader(self._services, self._place, self._use_replication)
-            write.is_overwritten = lambda: is_overwritten(reader, self._place.path, headers)
+        place, framing = self._place, Framing(new_boundary(), length)
+        plan = staging_plan(place.path, headers, framing)
+        rules = {"is_strong": is_strong or place.settings.is_strong}
+        upload = StreamedUpload(self._services.new_write(place, plan, self._use_replication, rules), framing.boundary)
+        upload.open(place.writing(is_strong=is_strong))
+        return StagedUpload(upload)
 
     def post(self, plan: RequestPlan, order: WriteOrder) -> ReplicatedWrite:
         candidates = self._place.writing(is_strong=order is WriteOrder.PROMISED)
@@ -95,17 +84,3 @@ class ReplicatedWriter:
         write = services.ordered_write(place, plan, use_replication, order, rules)
         BatchedWrite(services, place, plan, use_replication).run(write, candidates, order, body)
         return write
-
-    def send(self, plan: RequestPlan, order: WriteOrder, *, ignores_404_after_success: bool = False) -> ReplicatedWrite:
-        """Sends a complete PUT or POST. For ignores_404_after_success, see WriteQuorum."""
-        candidates = self._place.writing(is_strong=order is WriteOrder.PROMISED)
-        rules = {"ignores_404_after_success": ignores_404_after_success, "counts_newer_as_stored": True}
-        return self._services.run_write(candidates, self._place, plan, self._use_replication, order, **rules)
-
-    def open(self, plan: RequestPlan, boundary: str, *, needs_footers: bool, is_strong: bool) -> StreamedUpload:
-        """Opens an upload whose requests have the headers of a Framing with this boundary."""
-        place = self._place
-        rules = {"is_strong": is_strong or place.settings.is_strong, "counts_newer_as_stored": True}
-        upload = StreamedUpload(self._services.new_write(place, plan, self._use_replication, rules), boundary)
-        upload.open(place.writing(is_strong=is_strong), needs_footers=needs_footers)
-        return upload

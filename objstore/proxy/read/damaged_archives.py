@@ -26,7 +26,7 @@ RUNNING_MAX = 2
 RETRY_S = 600.0
 """The time for which a worker does not examine the same archive again."""
 _AS_RANGE = ("Range", "bytes=0-")
-"""A server of an earlier release ignores BY_SEALS, but does not verify a range of a large archive."""
+"""A server does not verify a range of a large archive, so it does not quarantine one that has no seals either."""
 
 
 class DamageReport(NamedTuple):

@@ -62,8 +62,8 @@ def read_by_quorum(new_calls: Callable[[], PrimaryCalls], *, with_rows: bool, ac
 class DatabaseQuorumRead:
     """One quorum read of a database.
 
-    Call run() once. The result is then `winner`, or else `status` and `heads`, as in FirstResponseRead. `is_unknown` is
-    true if a server returns no digest, in which case a quorum read is no better than any other.
+    Call run() once. The result is then `winner`, or else `status` and `heads`, as in FirstResponseRead. `is_refused` is
+    true if a server has rejected the request itself, as for an invalid query, and so has returned no digest.
     `is_unrepaired` is true if the read has failed because replicas differ and could not be repaired.
     `stalled` has the members of a step on which the read has given up.
     """
@@ -84,7 +84,7 @@ class DatabaseQuorumRead:
         self.winner: BackendExchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
         self.status: int = HTTPStatus.SERVICE_UNAVAILABLE
-        self.is_unknown = self.is_unrepaired = False
+        self.is_refused = self.is_unrepaired = False
         self.stalled: tuple[int, ...] = ()
 
     @property
@@ -95,7 +95,7 @@ class DatabaseQuorumRead:
     @property
     def has_found_no_database(self) -> bool:
         """Whether all members have responded, and none has the database."""
-        return list(self._digests.values()) == [NO_DATABASE] * len(self._calls.nodes) and not self.is_unknown
+        return list(self._digests.values()) == [NO_DATABASE] * len(self._calls.nodes) and not self.is_refused
 
     @property
     def is_damaged(self) -> bool:
@@ -112,13 +112,13 @@ class DatabaseQuorumRead:
             for _ in calls.nodes:
                 self._collect_responses()
                 self._reported |= self._counted()
-                if self._first is None or self.is_unknown or not self._is_sufficient(self._counted()):
+                if self._first is None or self.is_refused or not self._is_sufficient(self._counted()):
                     break
                 failed = self._repair_and_respond(self._first)
                 if failed is None:
                     return
                 self._exclude(failed)
-            if self._excluded and not self.is_unknown:
+            if self._excluded and not self.is_refused:
                 self.is_unrepaired = not self._respond_without_repair()
         except StepStalled as step:
             self.stalled = step.members
@@ -151,7 +151,7 @@ class DatabaseQuorumRead:
         majority has reported without the first choice, whose drive may hang, one of them gets the request too.
         """
         calls, is_hedged = self._calls, False
-        while not self.is_unknown:
+        while not self.is_refused:
             for exchange in calls.wait():
                 self._record(exchange)
             counted = self._counted()
@@ -166,9 +166,7 @@ class DatabaseQuorumRead:
 
     def _record(self, exchange: BackendExchange) -> None:
         calls, primary = self._calls, exchange.node.index or 0
-        if calls.is_unknown(exchange):
-            self.is_unknown = True
-        elif not calls.check_response(exchange):
+        if not calls.check_response(exchange):
             self._digests.pop(primary, None)
             self.voters.lose(exchange.node)
         elif primary in self._excluded:
@@ -176,7 +174,7 @@ class DatabaseQuorumRead:
         else:
             assert exchange.head is not None
             digest = DatabaseDigest.parse(exchange.head.headers.get(DIGEST))
-            self.is_unknown = self.is_unknown or digest is None
+            self.is_refused = self.is_refused or digest is None
             self._digests[primary] = digest or NO_DATABASE
             self.voters.record(exchange.node, exchange.head.headers)
             if exchange.request is calls.request and self._first is None:

@@ -155,9 +155,6 @@ class FragmentQuorumRead:
     def _record(self, exchange: BackendExchange) -> None:
         calls, node = self._calls, exchange.node
         member = node.index or 0
-        if calls.is_unknown(exchange):
-            calls.send(node, calls.how_new)  # This time as a HEAD.
-            return
         head = exchange.head
         try:
             versions = None if head is None else FragmentVersions.of(head.status, head.headers)

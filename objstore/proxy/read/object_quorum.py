@@ -185,9 +185,6 @@ class ObjectQuorumRead:
     def _record(self, exchange: BackendExchange) -> None:
         calls, node = self._calls, exchange.node
         primary = node.index or 0
-        if calls.is_unknown(exchange):
-            calls.send(node, calls.how_new)  # This time as a HEAD.
-            return
         is_lost = not calls.check_response(exchange)
         if is_lost and not calls.reports_loss(exchange):
             self._lose(primary)

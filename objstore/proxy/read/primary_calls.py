@@ -23,7 +23,6 @@ from objstore.proxy.nodes.order import Timings
 from objstore.proxy.read.first_response import ReadTimeouts
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.running_time import monotonic_at, running_s
 from objstore.wire.consistency.lease import LESSEE
 from objstore.wire.consistency.promise import PROMISE
@@ -33,8 +32,6 @@ from objstore.wire.incomplete import ACCEPTS_LOSS
 from objstore.wire.object_read import WRITTEN
 from objstore.wire.request import DAMAGED, POLICY_INDEX, TRANSACTION
 
-RETRY_S = 600.0
-"""How long a server that does not support TIMES gets a HEAD instead."""
 _KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(LESSEE), title(ACCEPTS_LOSS))
 _UNRESPONSIVE_FACTOR = 4
 _STEP_FACTOR = 2
@@ -48,27 +45,12 @@ class StepStalled(Exception):
         self.members = members
 
 
-class PlainPeers:
-    """The servers that do not support TIMES. There is one instance per worker."""
-
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
-        self._until: dict[tuple[str, int], float] = {}
-
-    def add(self, node: ReplicaLocation) -> None:
-        self._until[node.address] = self._clock.monotonic() + RETRY_S
-
-    def __contains__(self, node: ReplicaLocation) -> bool:
-        return bool(self._until) and self._until.get(node.address, 0.0) > self._clock.monotonic()
-
-
 @dataclass(frozen=True, slots=True)
 class PrimaryCallContext:
     """The dependencies that all such calls of a worker share. timings is None if response times are not recorded."""
 
     caller: BackendCaller
     faults: FaultLog
-    plain: PlainPeers
     timings: Timings | None = None
 
 
@@ -145,8 +127,6 @@ class PrimaryCalls:
     def send(self, node: ReplicaLocation, request: BackendRequest) -> bool:
         if self.key_heads and self.has_differing_heads:
             return False
-        if request.method == TIMES and node in self._context.plain:
-            request = request._replace(method="HEAD")
         exchange = self._context.caller.start(node, request, use_replication=self._use_replication)
         if exchange.failure is None:
             self.active.append(exchange)
@@ -188,11 +168,8 @@ class PrimaryCalls:
     def wait_for_heads(self, until_s: float = math.inf) -> list[tuple[ReplicaLocation, ResponseHead]]:
         """Waits as wait() does and returns the members with their heads, without bodies, failures and 5xx responses."""
         heads = []
-        for exchange in self.wait(until_s):
-            if not self.is_unknown(exchange):
-                if not self.check_response(exchange):
-                    continue
-                self.let_go(exchange)
+        for exchange in filter(self.check_response, self.wait(until_s)):
+            self.let_go(exchange)
             assert exchange.head is not None
             heads.append((exchange.node, exchange.head))
         return heads
@@ -226,15 +203,6 @@ class PrimaryCalls:
     def is_outdated_by(self, head: ResponseHead) -> bool:
         """Returns whether a response requires a ring with more replicas."""
         return self._strong_count > 0 and is_ring_outdated(self._strong_count, head.headers)
-
-    def is_unknown(self, exchange: BackendExchange) -> bool:
-        """Returns whether the server has rejected TIMES as unsupported, and remembers it if so."""
-        head = exchange.head
-        if exchange.request.method != TIMES or head is None or head.status != HTTPStatus.METHOD_NOT_ALLOWED:
-            return False
-        self._context.plain.add(exchange.node)
-        self.let_go(exchange)
-        return True
 
     def spread(self, holder: int, lacking: Sequence[int]) -> list[int]:
         """Has one member push its data to others. Returns the members that now have the data."""

@@ -12,7 +12,6 @@ from objstore.consistency.fault_tolerance import fewest_available
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 from objstore.core.policy import Policy
 from objstore.http.wsgi.readiness import DriveState, ReadinessQuestion
-from objstore.peers.exchange import BackendRequest
 from objstore.proxy.readiness.coverage import is_covered
 from objstore.proxy.readiness.survey import DEADLINE_S, DriveSurvey, RingSurvey
 from objstore.proxy.readiness.tolerance import SurveyedTolerance
@@ -24,7 +23,6 @@ from objstore.runtime.concurrency.single_flight import SingleFlight
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
 from objstore.wire.probe import DriveSpace, Staleness
-from objstore.wire.request import of_policy
 
 CACHE_S = 1.0
 PROBES_PER_S = 100
@@ -101,18 +99,13 @@ class ClusterReadiness:
 
     def _rings(self, policies: Mapping[str, Policy]) -> dict[str, RingSurvey]:
         """Returns empty surveys of the database rings and of some policies' rings, which get the given names."""
-        services, default = self._services, self._services.cluster.policies.default
+        services = self._services
         places = {
-            "account": (services.account_place(_ABSENT), default),
-            "container": (services.container_place(_ABSENT, _ABSENT), default),
-            **{name: (services.object_place(each.index, *[_ABSENT] * 3), each) for name, each in policies.items()},
+            "account": services.account_place(_ABSENT),
+            "container": services.container_place(_ABSENT, _ABSENT),
+            **{name: services.object_place(each.index, *[_ABSENT] * 3) for name, each in policies.items()},
         }
-        return {
-            name: RingSurvey(
-                place.ring, place.settings.is_strong, BackendRequest("HEAD", place.path, [of_policy(policy.index)])
-            )
-            for name, (place, policy) in places.items()
-        }
+        return {name: RingSurvey(place.ring, place.settings.is_strong) for name, place in places.items()}
 
     def _decide(self, survey: DriveSurvey, question: ReadinessQuestion) -> bool:
         lacking: list[str] = []

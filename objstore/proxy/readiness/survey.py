@@ -29,8 +29,6 @@ _LANES_PER_SERVER = 4
 class RingSurvey:
     """The drives of one ring that have so far responded as readable and as writable, by ID.
 
-    head: A HEAD request for a name that does not exist. It is sent to servers that do not know PROBE, which then reveal
-    a missing drive but not a full one.
     responses: The headers of each drive's response to PROBE.
     skipped: The drives that this survey does not probe. Those that none has probed yet count as usable.
     turns: In a large ring, the number of the survey that last probed each drive.
@@ -38,7 +36,6 @@ class RingSurvey:
 
     ring: Ring
     is_strong: bool
-    head: BackendRequest
     readable: set[int] = field(default_factory=set)
     writable: set[int] = field(default_factory=set)
     responses: dict[int, Mapping[str, str]] = field(default_factory=dict)
@@ -111,25 +108,22 @@ class DriveSurvey:
 
     def _probe_all(self, found: RingSurvey, pending: Iterator[Device]) -> None:
         for device in pending:
-            status, headers = self._send(device, BackendRequest(probe.METHOD, "", [("Content-Length", "0")]))
+            status, headers = self._probe(device)
             is_writable, found.responses[device.id] = is_success(status), headers
-            if status == HTTPStatus.METHOD_NOT_ALLOWED:
-                status, _ = self._send(device, found.head)
-                is_writable = is_success(status) or status == HTTPStatus.NOT_FOUND
             if is_writable:
                 found.writable.add(device.id)
             if is_writable or probe.READABLE in headers:
                 found.readable.add(device.id)
 
-    def _send(self, device: Device, request: BackendRequest) -> tuple[int, Mapping[str, str]]:
+    def _probe(self, device: Device) -> tuple[int, Mapping[str, str]]:
         """Returns the status and the headers of the response. The status is 503 if there is no response in time."""
         deadline_s = self.started_s + DEADLINE_S
         if green.monotonic() >= deadline_s:
             return HTTPStatus.SERVICE_UNAVAILABLE, {}
-        headers = [("Host", format_address((device.ip, device.port))), *request.headers]
-        exchange = self._caller.start(ReplicaLocation(device), request._replace(headers=headers))
+        headers = [("Host", format_address((device.ip, device.port))), ("Content-Length", "0")]
+        exchange = self._caller.start(ReplicaLocation(device), BackendRequest(probe.METHOD, "", headers))
         if not wait_for_completed([exchange], deadline_s):
-            exchange.abort(PeerTimedOut(f"no response to {request.method} within {DEADLINE_S:g} s"))
+            exchange.abort(PeerTimedOut(f"no response to {probe.METHOD} within {DEADLINE_S:g} s"))
         head = exchange.head
         exchange.discard()
         return (HTTPStatus.SERVICE_UNAVAILABLE, {}) if head is None else (head.status, head.headers)

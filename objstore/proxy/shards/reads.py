@@ -106,11 +106,10 @@ class ShardReads:
         except ValueError as error:
             raise ShardUnavailable(span.name, error) from None
 
-    def rows(self, path: str, selection: Selection) -> ShardRows | None:
+    def rows(self, path: str, selection: Selection) -> ShardRows:
         """Returns rows and tombstones, from a majority of the replicas if consistency is strong and from one otherwise.
 
-        Replicas do not exchange rows while sharding, so no single replica is known to have them all. Returns None if
-        too few of the servers support this request.
+        Replicas do not exchange rows while sharding, so no single replica is known to have them all.
         """
         place = self._place(path)
         headers = [*self._headers(selection), shard_range.WANTS_ROWS, (WANTS_DIGEST, "yes")]
@@ -121,10 +120,10 @@ class ShardReads:
         finally:
             calls.close()
 
-    def _collect(self, path: str, place: RingLocation, calls: PrimaryCalls) -> ShardRows | None:
+    def _collect(self, path: str, place: RingLocation, calls: PrimaryCalls) -> ShardRows:
         pages: list[list[ObjectRow]] = []
         in_sync, response_count = InSyncReplicas(calls.seats), 0
-        has_shards = is_unsupported = False
+        has_shards = False
         calls.send_all(calls.request)
         while calls.active:
             for exchange in filter(calls.check_response, calls.wait()):
@@ -137,7 +136,6 @@ class ShardReads:
                     has_shards = has_shards or is_sharded(headers)
                 else:
                     calls.let_go(exchange)
-                    is_unsupported = is_unsupported or is_success(status)
                     if status != HTTPStatus.NOT_FOUND:
                         continue
                 response_count += 1
@@ -145,8 +143,6 @@ class ShardReads:
             has_quorum = len(in_sync.slots) >= calls.seats.majority or response_count == len(calls.nodes)
             if pages and (has_quorum or not place.settings.is_strong):
                 return ShardRows(pages, has_shards)
-        if is_unsupported:
-            return None
         raise ShardUnavailable(path, f"{len(pages)} of {len(calls.nodes)} replicas returned their rows")
 
     def _rows_in(self, exchange: BackendExchange, place: RingLocation) -> list[ObjectRow] | None:

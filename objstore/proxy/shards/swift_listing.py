@@ -7,9 +7,6 @@ While a container is being sharded, or a shard is being split or shrunk, older r
 ones arrive in the destination. The proxy then reads rows and tombstones from both and merges them, so the listing
 includes every acknowledged write however far the sharder has come. Sources are read before destinations, so a row that
 moves during the listing is not missed.
-
-Swift's container servers do not return tombstones. With them a span is listed as Swift's proxy lists it: by its shard
-once that has been cleaved, and by the source until then.
 """
 
 from itertools import pairwise
@@ -21,7 +18,7 @@ from objstore.core.object_row import ObjectRow
 from objstore.proxy.shards.merged_rows import MergeStalled, RowMerger
 from objstore.proxy.shards.page import ShardedPage, least_upper
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
-from objstore.wire.shard_range import LISTING, ShardState, wants_rows
+from objstore.wire.shard_range import ShardState, wants_rows
 from objstore.wire.shard_routes import Span
 
 _SHARDED_MAX = 1000
@@ -38,7 +35,7 @@ class _Source(NamedTuple):
 
 
 class _SourcesChanged(Exception):
-    """A response has shown that the span must be listed from other databases, or in another way."""
+    """A response has shown that the span must be listed from other databases."""
 
 
 class SwiftShardedListing:
@@ -57,7 +54,6 @@ class SwiftShardedListing:
         """The namespace, divided at the bounds of all sources. The spans have no names."""
         self._sharded: dict[str, bool] = {}
         """The sources that have shards, parents first, and whether each still holds rows itself."""
-        self._can_merge = True
 
     def run(self) -> ShardedPage:
         """Raises ShardUnavailable."""
@@ -67,9 +63,7 @@ class SwiftShardedListing:
             covering = [
                 it for it in self._sources if it.lower <= span.lower and (not it.upper or span.lower < it.upper)
             ]
-            if not self._can_merge:
-                self._list(span, self._listed_by_swift(covering))
-            elif not (paths := self._holding_rows(covering)):
+            if not (paths := self._holding_rows(covering)):
                 page.finish(span)
             elif len(paths) == 1 and paths[0] not in self._sharded:
                 self._list(span, paths[0])
@@ -80,9 +74,8 @@ class SwiftShardedListing:
     def _add_shards_of(self, path: str) -> None:
         if len(self._sharded) >= _SHARDED_MAX:
             raise ShardUnavailable(path, f"more than {_SHARDED_MAX} shards are sharded themselves")
-        first = self._reads.rows(path, self._page.names_in(Span(path, "", ""), 1)) if self._can_merge else None
-        self._can_merge = first is not None
-        self._sharded[path] = first is None or any(first.pages)
+        first = self._reads.rows(path, self._page.names_in(Span(path, "", ""), 1))
+        self._sharded[path] = any(first.pages)
         parents = {(source.lower, source.upper) for source in self._sources if source.path == path}
         self._sources += [
             _Source(item.name, max(item.lower, lower), least_upper(item.upper, upper), item.state)
@@ -99,11 +92,6 @@ class SwiftShardedListing:
         sharded = [path for path, has_rows in self._sharded.items() if has_rows and path in paths]
         return [*sharded, *(path for path in paths if path not in self._sharded)]
 
-    def _listed_by_swift(self, covering: list[_Source]) -> str:
-        """Returns the first cleaved shard that has no shards of its own, or else the innermost source."""
-        cleaved = [source.path for source in covering if source.state in LISTING]
-        return next((path for path in cleaved if path not in self._sharded), cleaved[-1])
-
     def _list(self, span: Span, path: str) -> None:
         """Takes the items of a span from the listing of one database."""
         body, is_sharded = self._reads.listing(path, self._page.selection_in(span))
@@ -119,9 +107,6 @@ class SwiftShardedListing:
             pages: list[list[ObjectRow]] = []
             for path in paths:
                 rows = self._reads.rows(path, selection)
-                if rows is None:
-                    self._can_merge = False
-                    raise _SourcesChanged
                 if rows.is_sharded and path not in self._sharded:
                     self._add_shards_of(path)
                     raise _SourcesChanged

@@ -5,38 +5,32 @@ The first round carries the archives, or names them if they are staged (staged_u
 Each round is a ReplicatedWrite, whose requests travel as records where that is possible (batched_write.py). Once a
 quorum has prepared the object, every read returns it, if necessary after committing it. The proxy therefore sends the
 row together with the commits, and the write takes no more rounds than a replicated one.
-
-Swift's servers have no COMMIT. They get their archive a second time, in a PUT that commits it at once.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from urllib.parse import unquote
 
 from objstore.core.http.headers import LATER, title
-from objstore.core.policy import ErasureScheme
 from objstore.erasure.encoder import encode_whole
 from objstore.http.client.write_channels import RecordCall
-from objstore.http.status import HTTPStatus, is_success
+from objstore.http.status import is_success
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.batched_write import BatchablePlan, BatchedWrite, RowReplicas, await_records, size_and_crc
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.staged_upload import StagedObject
-from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
+from objstore.proxy.write.update_targets import RequestPlan, Servers
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import crc_text
 from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.container_update import SENT_OVERRIDE
 from objstore.wire.entries import KEYED
 from objstore.wire.fragments import (
     COMMIT,
     FRAGMENT_INDEX,
     NO_COMMIT,
-    OBJECT_ETAG,
-    OBJECT_LENGTH,
     PREPARE_ONLY,
     fragment_headers,
 )
@@ -47,24 +41,7 @@ from objstore.wire.write_records import commit_fields, object_fields, record_hea
 
 _Sent = list[tuple[ReplicaLocation, RecordCall]]
 _Archives = Sequence[bytes | StagedBody]
-_NOT_IN_COMMIT = frozenset(order.value for order in WriteOrder) | {"If-None-Match", title(KEYED)}
-
-
-def archive_metadata(scheme: ErasureScheme, index: int, etag: str, size: int) -> dict[str, str]:
-    """Returns the headers that describe an archive of an object with this ETag and size."""
-    return fragment_headers(index, etag, size, f"{scheme.ec_type} {scheme}", scheme.segment_size)
-
-
-def listed_values(etag: str, size: int, given: Iterable[str]) -> dict[str, str]:
-    """Returns the headers without which Swift's servers would list the archive, except for those that are `given`."""
-    values, names = {f"{SENT_OVERRIDE}etag": etag, f"{SENT_OVERRIDE}size": str(size)}, {*map(str.lower, given)}
-    return {title(name): value for name, value in values.items() if name not in names}
-
-
-def ignore_later_changes(write: ReplicatedWrite) -> None:
-    """Keeps a committed write from being retried with a new timestamp. It may have been read."""
-    for reply in write.replies if write.quorum.is_strong else ():
-        reply.headers.pop(LATER, None)
+_NOT_IN_COMMIT = frozenset(order.value for order in WriteOrder) | {title(KEYED)}
 
 
 class FragmentWrite:
@@ -94,10 +71,9 @@ class FragmentWrite:
         else:
             archives, size, chosen = encode_whole(scheme, body, etag), len(body), place.writing(is_strong=True)
         cohorts.next_stage()
-        metadata = archive_metadata(scheme, 0, etag, size)
+        metadata = fragment_headers(0, etag, size, f"{scheme.ec_type} {scheme}", scheme.segment_size)
         batch = self._batch(plan, metadata)
-        storing = partial(_storing, plan, archives, metadata)
-        prepare = self._new_write(partial(storing, [PREPARE_ONLY]))
+        prepare = self._new_write(partial(_preparing, plan, archives, metadata))
         cohorts.next_stage()
         sent = [] if batch is None else batch.prepare(chosen.slots, order, archives)
         _finish(prepare, chosen, sent, can_be_retried=order is WriteOrder.LAST)
@@ -108,10 +84,8 @@ class FragmentWrite:
         sent = [] if batch is None else batch.commit(chosen.slots, archives)
         row_replicas = batch.send_row() if batch is not None and sent else None
         _finish(commit, chosen, sent)
-        if foreign := {reply.slot for reply in commit.replies if reply.status == HTTPStatus.METHOD_NOT_ALLOWED}:
-            commit = self._new_write(partial(_committing, plan, instead=(foreign, partial(storing, []))))
-            commit.run(chosen)
-        ignore_later_changes(commit)
+        for reply in commit.replies if commit.quorum.is_strong else ():
+            reply.headers.pop(LATER, None)  # The write may have been read, so it must not get a new timestamp.
         commit.prepare_replies = prepare.replies
         if batch is not None and row_replicas is not None:
             commit.row_replicas = row_replicas
@@ -189,32 +163,26 @@ def _finish(write: ReplicatedWrite, chosen: WriteCandidates, sent: _Sent, *, can
         write.run(chosen, can_be_dated_again=can_be_retried, records=dict(sent))
 
 
-def _storing(
-    plan: RequestPlan, archives: _Archives, metadata: dict[str, str], more: Headers, servers: Servers
+def _preparing(
+    plan: RequestPlan, archives: _Archives, metadata: dict[str, str], servers: Servers
 ) -> list[BackendRequest]:
     """Returns the PUT of each archive."""
     found = []
     for index, (request, archive) in enumerate(zip(plan(servers), archives, strict=True)):
         own = {title(name): value for name, value in (metadata | {FRAGMENT_INDEX: str(index)}).items()}
-        own |= listed_values(metadata[OBJECT_ETAG], int(metadata[OBJECT_LENGTH]), dict(request.headers))
         own[CRC_FOOTER] = crc_text(size_and_crc(archive)[1])
         if isinstance(archive, StagedBody):
             own[STAGED_TITLE] = archive.value
         body = b"" if isinstance(archive, StagedBody) else archive
         own["Content-Length"] = str(len(body))
-        found.append(request._replace(headers=[*request.headers, *own.items(), *more], body=body))
+        found.append(request._replace(headers=[*request.headers, *own.items(), PREPARE_ONLY], body=body))
     return found
 
 
-def _committing(
-    plan: RequestPlan, servers: Servers, instead: tuple[set[int], RequestPlan] | None = None
-) -> list[BackendRequest]:
-    """Returns the COMMIT of each slot. `instead` names the slots that get the requests of another plan."""
+def _committing(plan: RequestPlan, servers: Servers) -> list[BackendRequest]:
+    """Returns the COMMIT of each slot."""
     found = []
     for request in plan(servers):
         headers = [item for item in request.headers if item[0] not in _NOT_IN_COMMIT]
         found.append(BackendRequest(COMMIT, request.path, [*headers, ("Content-Length", "0")]))
-    if instead is None:
-        return found
-    slots, others = instead[0], instead[1](servers)
-    return [others[slot] if slot in slots else request for slot, request in enumerate(found)]
+    return found

@@ -4,7 +4,7 @@
     stage      One round of records has every primary write its part to a staged file.
 
 This is only a shortcut for staged_upload.py. If any primary lacks the body afterwards, the caller streams it from
-memory instead, so handoffs, full drives and older servers keep one implementation.
+memory instead, so handoffs and full drives keep one implementation.
 See doc/decisions/0046-shared-memory-uploads.md.
 """
 
@@ -172,7 +172,7 @@ class _Replicas:
         """Reads the body one block at a time, and yields the places of its bytes."""
         for start in range(0, self.length, BLOCK_BYTES):
             _read_exactly(body, block := memory[start : min(start + BLOCK_BYTES, self.length)], start, self.length)
-            self._digest.update(block, with_crc=True)
+            self._digest.update(block)
             yield [block]
 
     def part(self, slot: int) -> tuple[int, int, int]:

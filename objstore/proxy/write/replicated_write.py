@@ -15,8 +15,7 @@ refers to, the handoffs are tried as in a read, because they may hold its only c
 The source of a moving replica gets the write as well. With strong consistency, its response and the destination's count
 as one (consistency/joint_quorum.py); otherwise it counts like a handoff of the destination.
 
-run() sends a small request whole. For a streamed body (upload.py), open() finds the servers that accept it, and
-finish() collects their responses.
+run() sends a small request whole. For a streamed body (upload.py), open() finds the servers that accept it.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -26,7 +25,6 @@ from objstore.consistency.in_sync_replicas import InSyncReplicas, is_ring_outdat
 from objstore.consistency.joint_quorum import ReplicaSlots
 from objstore.consistency.write_quorum import WriteQuorum
 from objstore.core.http.headers import LATER
-from objstore.http.client.errors import PeerBroken
 from objstore.http.client.write_channels import RecordCall
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus, is_success
@@ -44,20 +42,18 @@ from objstore.proxy.write.states import (
     SlotEvent,
     SlotState,
     WriteProgress,
-    progress_before_body,
     progress_of,
 )
-from objstore.proxy.write.target_takeover import takeover_footers, takeover_request
+from objstore.proxy.write.target_takeover import takeover_request, unserved_targets
 from objstore.proxy.write.update_targets import RequestPlan
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.concurrency.running_time import monotonic_at, running_s
 from objstore.wire.consistency.times import STALE
 from objstore.wire.fragments import COMMIT
-from objstore.wire.object_put import SAME_WRITE, UploadCapabilities
 from objstore.wire.request import DRIVE_FULL
 
 FINAL_TIMEOUT_S = 60.0
-"""The wait for final responses while there is no quorum. The body cannot be resent, and its fsync may be slow."""
+"""The wait until a quorum has a large body on its drives. The body cannot be resent, and its fsync may be slow."""
 
 
 class WriteTimeouts(NamedTuple):
@@ -80,7 +76,7 @@ class WriteReply(NamedTuple):
 
 
 class ReplicatedWrite:
-    """One write. Call run(), or open(), begin_body() and finish(); the result is in `status` and `replies`."""
+    """One write. Call run(), or open() and begin_body(); the result is in `status` and `replies`."""
 
     def __init__(
         self,
@@ -121,8 +117,6 @@ class ReplicatedWrite:
         """If this write commits fragments, the responses to the write that has prepared them."""
         self.earlier_holders: Sequence[ReplicaLocation] = ()
         """If this write is a repetition, the replicas that have or may have applied it before."""
-        self.ready_heads: list[WriteReply] = []
-        """The 100 Continue responses."""
         self.stored: dict[int, ReplicaLocation] = {}
         """The replicas that have applied the write, by slot."""
         self.row_replicas: dict[str, list[ReplicaLocation]] | None = None
@@ -135,7 +129,7 @@ class ReplicatedWrite:
         """The responses of the members of the shared slot, by index."""
         self._representative: WriteReply | None = None
         """The response that represents the shared slot."""
-        self._needs_footers = self._can_be_retried = False
+        self._can_be_retried = False
         self._has_tried_handoffs = False
         self._full_slots: set[int] = set()
 
@@ -145,12 +139,6 @@ class ReplicatedWrite:
         another."""
         is_open = self.quorum.needs_all and self.replicas.unanswered
         return HTTPStatus.SERVICE_UNAVAILABLE if is_open else self.quorum.final()
-
-    @property
-    def has_conflict(self) -> bool:
-        """Whether any replica has another write that is at least as new."""
-        replies = (*self.prepare_replies, *self.replies)
-        return any(reply.status == HTTPStatus.CONFLICT and SAME_WRITE not in reply.headers for reply in replies)
 
     def settled(self, status: int) -> int:
         """Returns the status of a PUT that will not be retried. A 409 must be certain, for the client gets 202."""
@@ -203,7 +191,7 @@ class ReplicatedWrite:
         self.replicas.give_up("no response")
         has_stored_record = any(node in records and records[node].status for node in self.stored.values())
         if (len(self.stored) < self.replicas.count or self.seats is not None) and not has_stored_record:
-            self.pass_rows_on(self.served(), [slot for slot in self.stored if slot < self.replicas.count])
+            self._pass_rows_on()
         return self.status
 
     def finish_with(self, records: Sequence[tuple[ReplicaLocation, RecordCall]]) -> None:
@@ -212,21 +200,18 @@ class ReplicatedWrite:
             assert call.status is not None
             self._accept(slot, node, WriteReply(slot, call.status, call.headers, b"", node.index is not None, node.id))
 
-    def open(self, whom: WriteCandidates, *, needs_footers: bool = False) -> bool:
+    def open(self, whom: WriteCandidates) -> bool:
         """Sends the request heads, and returns True if a quorum is waiting for the body.
 
-        Otherwise all requests are abandoned, and `quorum` and `replies` give the reason. With needs_footers, a server
-        that does not accept footers counts as failed.
+        Otherwise all requests are abandoned, and `quorum` and `replies` give the reason.
         """
-        self._needs_footers = needs_footers
         self.replicas.start(whom, interim=True)
         self._gather(self._progress_before_body, self.times.answer_s)
-        found = self._progress_before_body()
-        # A rejection ends the wait early, so the servers that have not responded are not at fault.
-        self.replicas.give_up("" if found is WriteProgress.OVER else "no 100 Continue")
-        if found is not WriteProgress.DONE:
+        self.replicas.give_up("no 100 Continue")
+        is_open = self.has_quorum_of(self._ready.values())
+        if not is_open:
             self.abandon()
-        return found is WriteProgress.DONE
+        return is_open
 
     def abandon(self) -> None:
         """Closes the connections of the servers that are waiting for the body."""
@@ -242,53 +227,39 @@ class ReplicatedWrite:
         self._ready.clear()
         return ready
 
-    def finish(self, exchanges: Sequence[BackendExchange]) -> None:
-        """Waits for the final responses of the servers that have received the whole body."""
-        for exchange in exchanges:
-            exchange.connection.mark_request_whole()
-            exchange.expect_final()
-        self.replicas.active = list(exchanges)
-        self._gather(self._progress, max(self.times.answer_s, FINAL_TIMEOUT_S))
-        self.replicas.give_up("no final response")
+    def _pass_rows_on(self) -> None:
+        """Has a server that stored the write send the rows of failed slots that had no replacement.
 
-    def served(self) -> set[int]:
-        """Returns the slots whose rows will be sent.
-
-        An unresponsive server sends its rows when it resumes. This does not hold for a promised write, which it will
-        then reject as too late.
+        An unresponsive server sends its own rows when it resumes. This does not hold for a promised write, which it
+        will then reject as too late.
         """
-        return self.replicas.in_states(*((SlotState.STORED,) if self.quorum.is_promised else WITH_NODE))
+        replicas = self.replicas
+        served = replicas.in_states(*((SlotState.STORED,) if self.quorum.is_promised else WITH_NODE))
+        taker = next((slot for slot in self.stored if slot < replicas.count), None)
+        if taker is None or not (targets := unserved_targets(replicas.requests, served)):
+            return
+        request = replicas.requests[taker]
+        etag = next((value for name, value in request.headers if name == "Etag"), "")
+        if self.fragment_quorum and (request.method == COMMIT or etag):
+            request, etag = request._replace(method=COMMIT), ""  # A repeated commit sends the rows again.
+        if request.method in ("DELETE", COMMIT) or (request.method == "PUT" and etag):
+            replicas.notify(self.stored[taker], takeover_request(request, targets, etag), self.times.lend_s)
 
-    def pass_rows_on(self, served: set[int], takers: Sequence[int], etag: str = "") -> None:
-        """Has the first of `takers`, which stored the write, send the rows of failed slots that had no replacement."""
-        requests = self.replicas.requests
-        for slot, footers in takeover_footers(requests, served, takers[:1]).items():
-            request = requests[slot]
-            etag = etag or next((value for name, value in request.headers if name == "Etag"), "")
-            if self.fragment_quorum and (request.method == COMMIT or etag):
-                request, etag = request._replace(method=COMMIT), ""  # A repeated commit sends the rows again.
-            if request.method in ("DELETE", COMMIT) or (request.method == "PUT" and etag):
-                self.replicas.notify(self.stored[slot], takeover_request(request, footers, etag), self.times.lend_s)
+    def _progress_before_body(self) -> WriteProgress:
+        return WriteProgress.DONE if self.has_quorum_of(self._ready.values()) else WriteProgress.OPEN
 
     def _progress(self) -> WriteProgress:
         return progress_of(
             self.quorum, (_slot_of(exchange) for exchange in self.replicas.active if self._counts(exchange))
         )
 
-    def _progress_before_body(self) -> WriteProgress:
-        ready = self._slots_filled_by(self._ready.values())
-        return progress_before_body(self.quorum.quorum, ready, [reply.status for reply in self.replies])
-
     def has_quorum_of(self, exchanges: Iterable[BackendExchange]) -> bool:
         """Returns whether these servers can form a quorum."""
-        return self._slots_filled_by(exchanges) >= self.quorum.quorum
-
-    def _slots_filled_by(self, exchanges: Iterable[BackendExchange]) -> int:
         counted = [exchange for exchange in exchanges if self._counts(exchange)]
         if self.seats is not None and self.quorum.is_strong:
             in_pair = sum(exchange.node.index in self.seats.pair for exchange in counted)
-            return len(counted) - in_pair + (in_pair == 2)
-        return len(set(map(_slot_of, counted)))
+            return len(counted) - in_pair + (in_pair == 2) >= self.quorum.quorum
+        return len(set(map(_slot_of, counted))) >= self.quorum.quorum
 
     def _counts(self, exchange: BackendExchange) -> bool:
         is_primary = exchange.node.index is not None
@@ -301,7 +272,7 @@ class ReplicatedWrite:
         give_up_s = now_s + answer_s
         handoff_at_s = min(now_s + self.times.lend_s, give_up_s)
         found = WriteProgress.OPEN
-        while found is not WriteProgress.OVER:
+        while True:
             if (found in DECIDED or not replicas.active) and self._try_handoffs():
                 found = WriteProgress.OPEN
             if not replicas.active and (found in DECIDED or not replicas.resort()):
@@ -345,13 +316,6 @@ class ReplicatedWrite:
             return False
         self._has_tried_handoffs = True
         return self.replicas.send_to_handoffs(absent)
-
-    def count_as_stored(self, exchange: BackendExchange) -> None:
-        """Counts an interim response as a success, in a write that sends no requests of its own."""
-        assert exchange.head is not None
-        node, headers = exchange.node, exchange.head.headers
-        is_primary = node.index is not None and node.shares is None
-        self._accept(exchange.slot, node, WriteReply(_slot_of(exchange), HTTPStatus.CREATED, headers, b"", is_primary))
 
     def record(self, exchange: BackendExchange) -> None:
         """Processes an exchange that has completed."""
@@ -426,16 +390,10 @@ class ReplicatedWrite:
         if earlier is not None and (self._counts(earlier) or not self._counts(exchange)):
             # A slow replica has responded after its handoff. The slot needs only one copy.
             return exchange.discard()
-        if self._needs_footers and not UploadCapabilities.of(head.headers).footers:
-            exchange.fail(
-                PeerBroken("the server does not accept footers, and this object would be unreadable without them")
-            )
-            return self.replicas.failed(exchange)
         if earlier is not None:
             earlier.discard()
         self.replicas.happened(slot, SlotEvent.CONTINUED)
         self._ready[slot] = exchange
-        self.ready_heads.append(WriteReply(slot, head.status, head.headers, b"", exchange.node.shares is None))
         return None
 
 

@@ -166,12 +166,11 @@ class WriteSlots:
         return all(frozen)
 
     def give_up(self, reason: str) -> None:
-        """Stops waiting for all outstanding responses. An empty reason means that the servers are not at fault."""
+        """Stops waiting for all outstanding responses."""
         outstanding, self.active = self.active, []
         for exchange in outstanding:
             self.unanswered.add(exchange.node)
-            if reason:
-                self._faults.failed(exchange.node, PeerTimedOut(f"{reason} to {exchange.request.method}"))
+            self._faults.failed(exchange.node, PeerTimedOut(f"{reason} to {exchange.request.method}"))
             self.happened(exchange.slot, SlotEvent.GIVEN_UP)
             exchange.discard()
 

@@ -1,6 +1,6 @@
 """Sends a large body ahead of its write, so that the write takes the way of a small one (wire/staging.py).
 
-    open     A StreamedUpload finds the servers, as it does for a PUT with footers.
+    open     A StreamedUpload finds the servers.
     relay    It sends them the body, or its fragments.
     stage    The proxy ends the body, and waits until it is on the drives.
     close    The proxy releases the body when the last attempt of the write has ended.
@@ -43,7 +43,7 @@ class StagedObject(NamedTuple):
 
 
 def staging_plan(path: str, headers: Headers, framing: Framing) -> RequestPlan:
-    request = BackendRequest(METHOD, path, [*headers, *framing._replace(has_commit=True).headers()])
+    request = BackendRequest(METHOD, path, [*headers, *framing.headers()])
     return lambda servers: [request] * len(servers)
 
 
@@ -54,11 +54,6 @@ class StagedUpload:
         self.upload = upload
         self._staged: UploadSinks | None = None
 
-    @property
-    def is_declined(self) -> bool:
-        """Whether a server needs a PUT with footers, because it cannot stage or because it would refuse the write."""
-        return bool(self.upload.write.replies)
-
     def stage(self) -> StagedObject | None:
         """Returns None if too few drives have the body."""
         upload, sinks = self.upload, self.upload.sinks
@@ -66,7 +61,7 @@ class StagedUpload:
 
         def ending(sink: UploadSink) -> Sequence[Piece]:
             footers = {"Etag": upload.etag, CRC_FOOTER: crc_text(bodies[sink.replica].crc)}
-            return chunk(mime_epilogue(upload.boundary, footers, is_last=False)), LAST_CHUNK
+            return chunk(mime_epilogue(upload.boundary, footers)), LAST_CHUNK
 
         sinks.drop_ended()
         sinks.push(ending)

@@ -13,7 +13,7 @@ then have the request, and the first to respond fills the slot. READY and PINNED
 the head later (upload.py). replicated_write.py drives the machine.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from enum import Enum, auto
 
 from objstore.consistency.write_quorum import WriteQuorum
@@ -81,7 +81,6 @@ class WriteProgress(Enum):
     OPEN = "there is no quorum yet: unresponsive servers get a handoff and the full timeout"
     DONE = "a quorum has the write: the others get a short wait, and then so do their handoffs"
     REFUSED = "a quorum has rejected the write for good: the others get a short wait"
-    OVER = "no response is awaited"
 
 
 DECIDED = (WriteProgress.DONE, WriteProgress.REFUSED)
@@ -98,16 +97,3 @@ def progress_of(quorum: WriteQuorum, awaited: Iterable[int]) -> WriteProgress:
     if quorum.verdict() is None or quorum.can_succeed(awaited) or (awaited and quorum.needs_all):
         return WriteProgress.OPEN
     return WriteProgress.REFUSED
-
-
-def progress_before_body(needed: int, ready: int, statuses: Collection[int]) -> WriteProgress:
-    """Returns the progress of a write whose body has not been sent.
-
-    One server that has a newer object, or any object where none may exist, ends the write for all.
-
-    needed: The number of servers that must be ready for the body.
-    statuses: The final statuses of the servers that responded without it.
-    """
-    if not REFUSALS.isdisjoint(statuses):
-        return WriteProgress.OVER
-    return WriteProgress.DONE if ready >= needed else WriteProgress.OPEN

@@ -1,44 +1,33 @@
 """Streams a body that is large, or of unknown length, to all replicas at once.
 
-    open     Sends a PUT with Expect: 100-continue to each primary. A primary that fails, or is unresponsive for
+    open     Sends STAGE with Expect: 100-continue to each primary. A primary that fails, or is unresponsive for
              `lend_s`, gets a handoff.
     relay    Hashes each block once and sends it to all servers that sent 100 (peers/sinks.py). A quorum must remain.
-    finish   Sends the footers and waits for the final responses. The footers carry the ETag. For objstore's servers
-             they also carry a CRC32C, which saves them the MD5, and the update targets of failed servers
-             (target_takeover.py).
 
-replicated_write.py selects the servers and decides the outcome. finish() is Swift's protocol, for policies in Swift's
-layout and for servers of earlier releases. Otherwise staged_upload.py takes over after the relay.
-
-A server that does not support footers gets the plain chunked body, and cannot be used if a filter has footers to store.
-An upload is acknowledged only after a quorum has stored it.
+replicated_write.py selects the servers, and staged_upload.py ends the body after the relay.
 """
 
 import hashlib
 import secrets
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected
-from objstore.core.timestamp import Timestamp
 from objstore.http.body import RequestBody
 from objstore.http.protocol.framing import chunk
 from objstore.peers.exchange import BackendExchange
 from objstore.peers.shared_sink import sink_of
-from objstore.peers.sinks import Piece, UploadSink, UploadSinks
+from objstore.peers.sinks import UploadSink, UploadSinks
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.target_takeover import takeover_footers
 from objstore.proxy.write.window_sink import WindowSink
 from objstore.runtime import green
-from objstore.runtime.checksum import crc32c, crc_text
+from objstore.runtime.checksum import crc32c
 from objstore.runtime.shared_memory.memory_file import SharedMemoryFile
-from objstore.wire.object_put import CRC_FOOTER, TIMESTAMP_FOOTER, UploadCapabilities, mime_epilogue, mime_preamble
+from objstore.wire.object_put import mime_preamble
 from objstore.wire.shared_upload import SHARED_MEMORY, WINDOW_BYTES
 
 BLOCK_BYTES = 1 << 20
 _FILL_S = 1.0
-_END = b"0\r\n\r\n"
 _CRLF = b"\r\n"
 
 
@@ -54,11 +43,10 @@ class BodyDigest:
     crc: int = 0
     md5: hashlib._Hash = field(default_factory=lambda: hashlib.md5(usedforsecurity=False))
 
-    def update(self, block: memoryview, *, with_crc: bool) -> None:
+    def update(self, block: memoryview) -> None:
         self.md5.update(block)
         self.size += len(block)
-        if with_crc:
-            self.crc = crc32c(block, self.crc)
+        self.crc = crc32c(block, self.crc)
 
     @property
     def etag(self) -> str:
@@ -66,7 +54,7 @@ class BodyDigest:
 
 
 class StreamedUpload:
-    """The ObjectUpload of a replicated policy. Call open(), relay() and finish(), and then abandon() in any case."""
+    """The upload of an object in a replicated policy. Call open() and relay(), and then abandon() in any case."""
 
     def __init__(self, write: ReplicatedWrite, boundary: str) -> None:
         """Takes a write whose requests have the headers of a Framing with this boundary."""
@@ -76,10 +64,7 @@ class StreamedUpload:
         self.boundary = boundary
         self.window: SharedMemoryFile | None = None
         """The file that the requests have proposed as shared memory. relay() receives the body into it."""
-        self._timestamp_footer: dict[str, str] = {}
         self._sinks: UploadSinks | None = None
-        self._offers: dict[int, UploadCapabilities] = {}
-        """The capabilities of the servers that got the footers, by slot."""
 
     @property
     def etag(self) -> str:
@@ -100,15 +85,10 @@ class StreamedUpload:
         """Returns the size and the CRC32C of what relay() has sent to each slot."""
         return [(self.digest.size, self.digest.crc)] * self.write.replicas.count
 
-    def open(self, whom: WriteCandidates, *, needs_footers: bool = False) -> bool:
-        """Returns True if a quorum is waiting for the body; otherwise `write` gives the reason.
-
-        needs_footers: The footers given to finish() are essential, so servers that do not accept footers are not used.
-        """
-        self.is_open = self.write.open(whom, needs_footers=needs_footers)
+    def open(self, whom: WriteCandidates) -> bool:
+        """Returns True if a quorum is waiting for the body; otherwise `write` gives the reason."""
+        self.is_open = self.write.open(whom)
         return self.is_open
-
-    # Relay
 
     def relay(self, body: RequestBody, limit_bytes: int, length: int | None = None) -> bool:
         """Sends the whole body to the servers. Returns False if the quorum was lost.
@@ -119,10 +99,9 @@ class StreamedUpload:
         Raises BodyTooLarge, and any error from reading the body.
         """
         sinks = self._sinks = self._open_sinks(length)
-        with_crc = any(sink.offers.crc for sink in sinks.live)
         before = chunk(mime_preamble(self.boundary))
         head = (b"%x\r\n" % length,) if length else ()
-        sinks.push(lambda sink: () if sink.frames_object else (before, *head) if sink.offers.footers else head)
+        sinks.push(lambda sink: () if sink.frames_object else (before, *head))
         if self.window is None:
             memory = memoryview(bytearray(BLOCK_BYTES if length is None else min(BLOCK_BYTES, max(length, 1))))
         else:
@@ -136,7 +115,7 @@ class StreamedUpload:
             if self.digest.size + size > most:
                 raise BodyTooLarge(most)
             filled = block[:size]
-            self.digest.update(filled, with_crc=with_crc)
+            self.digest.update(filled)
             sinks.push_to_all((filled,) if length is not None else (b"%x\r\n" % size, filled, _CRLF))
             # Yield, because a client that sends faster than the proxy hashes would starve all other green threads.
             green.sleep(0)
@@ -169,75 +148,11 @@ class StreamedUpload:
             return WindowSink(exchange, self.boundary, length, WINDOW_BYTES)
         return sink_of(exchange, self.boundary, length)
 
-    # Finish
-
-    def date(self, stamp: Timestamp) -> bool:
-        """Gives the object a later timestamp than the upload began with. Returns False if a server does not support
-        it."""
-        assert self._sinks is not None
-        if not all(sink.offers.dates for sink in self._sinks.live):
-            return False
-        self._timestamp_footer = {TIMESTAMP_FOOTER: stamp.internal}
-        replicas = self.write.replicas
-        # The requests are resent if a server has to take over the rows of another.
-        replicas.requests = [
-            request._replace(headers=[*{**dict(request.headers), "X-Timestamp": stamp.internal}.items()])
-            for request in replicas.requests
-        ]
-        return True
-
-    def finish(self, footers: dict[str, str], *, is_promised: bool = False) -> int:
-        """Ends the body with `footers` and the ETag, and returns the final status. For is_promised, see WriteQuorum."""
-        write, sinks = self.write, self._sinks
-        assert sinks is not None
-        write.quorum.is_promised = is_promised
-        sinks.drop_ended()
-        if not sinks.is_enough:
-            return write.status
-        footers = footers | self._timestamp_footer | {"Etag": self.digest.etag}
-        plain = self._footers(footers)
-        footers[CRC_FOOTER] = crc_text(self.digest.crc)
-        checked = self._footers(footers)
-        shares = self._shares(sinks)
-        fuller = {slot: self._footers(footers | share) for slot, share in shares.items()}
-        sinks.push(lambda sink: _ending(sink, plain, fuller.get(sink.exchange.slot, checked)))
-        self._finish_write(sinks, shares)
-        return write.status
-
-    def _shares(self, sinks: UploadSinks) -> dict[int, dict[str, str]]:
-        """Returns the footers that pass the update targets of failed servers on to others, by slot."""
-        # The source of a moving replica has no update targets of its own.
-        offers = {sink.exchange.slot: sink.offers for sink in sinks.live if sink.exchange.node.shares is None}
-        takers = [slot for slot, offered in offers.items() if offered.footers and offered.crc and offered.targets]
-        self._offers = offers
-        return takeover_footers(self.write.replicas.requests, offers, takers)
-
-    def _finish_write(self, sinks: UploadSinks, shares: dict[int, dict[str, str]]) -> None:
-        """Waits for the final responses, and has the rows sent that servers have failed to send."""
-        write, offers, self._sinks = self.write, self._offers, None
-        write.finish([sink.exchange for sink in sinks.live])
-        served = write.served()
-        if shares.keys() <= served:  # These servers have sent the rows of those that failed before the footers.
-            served |= set(range(len(write.replicas.requests))) - offers.keys()
-        takers = [slot for slot in offers if slot in write.stored and offers[slot].targets]
-        write.pass_rows_on(served, takers, self.etag)
-
     def abandon(self) -> None:
         """Breaks off the upload to every server that lacks part of the body. Such a server keeps nothing."""
         self.write.abandon()
         if self._sinks is not None:
             self._sinks.close()
-
-    def _footers(self, footers: dict[str, str]) -> bytes:
-        return chunk(mime_epilogue(self.boundary, footers))
-
-
-def _ending(sink: UploadSink, plain: bytes, checked: bytes) -> Sequence[Piece]:
-    """Returns the end of the body for this server: the last chunk, after one of two footer documents if it takes
-    any."""
-    if not sink.offers.footers:
-        return (_END,)
-    return (checked if sink.offers.crc else plain), _END
 
 
 def _fill(body: RequestBody, block: memoryview) -> int:

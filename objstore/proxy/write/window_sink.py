@@ -13,7 +13,6 @@ from objstore.peers.exchange import BackendExchange
 from objstore.peers.shared_sink import PROGRESS_S
 from objstore.peers.sinks import Piece, UploadSink
 from objstore.runtime import green
-from objstore.wire.object_put import UploadCapabilities
 from objstore.wire.shared_upload import BLOCK_COUNT, progress_line, shared_preamble
 
 
@@ -25,8 +24,7 @@ class WindowSink(UploadSink):
     frames_object = True
 
     def __init__(self, exchange: BackendExchange, boundary: str, length: int, window_bytes: int) -> None:
-        assert exchange.head is not None
-        super().__init__(exchange, UploadCapabilities.of(exchange.head.headers))
+        super().__init__(exchange)
         self._length = length
         self._block_bytes = window_bytes // BLOCK_COUNT
         self._written, self._limit = 0, window_bytes
