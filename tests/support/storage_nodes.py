@@ -42,19 +42,16 @@ from objstore.ring.formats.ring_file import save
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
+from objstore.wire.write_batches import METHOD as WRITES
 from tests.support import idle_clock
 from tests.support.databases import merge_pending_rows
 from tests.support.identities import KEY, KEYED
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device
-from tests.support.stored_formats import STORED_FORMAT
 
 _numbers = itertools.count()
 _CONNECTED_PROXIES = 4
 PART_POWER = 4
-PACKED = "egg:objstore#packed"
-FILES = ""
-"""A policy that names no engine uses Swift's layout."""
 KINDS = {"account": account_factory, "container": container_factory, "object": object_factory}
 SWIFT_CONF = """[swift-hash]
 swift_hash_path_suffix = test
@@ -89,34 +86,16 @@ PATIENT = {"lend_timeout": "10", "post_quorum_timeout": "10", "concurrency_timeo
 
 
 class StorageNodes:
-    def __init__(
-        self,
-        directory,
-        nodes=4,
-        replicas=3,
-        row_timeout="20",
-        engine=PACKED,
-        scheme=None,
-        classes=None,
-        stored_format=STORED_FORMAT,
-        silver_engine=FILES,
-        **proxy_settings,
-    ):
+    def __init__(self, directory, nodes=4, replicas=3, row_timeout="20", scheme=None, classes=None, **proxy_settings):
         """Stores the options. The defaults are those of `objstore up`, including strong consistency and the key.
 
         row_timeout: Seconds that a server waits for its container or account update. It is long because a late update
         would be left to an updater, and none runs here.
-        engine: The diskfile_module of the default policy. Tests that rely on Swift's layout select FILES.
         scheme: The ErasureScheme of the default policy, if it is erasure-coded.
         classes: The storage classes of the policies, by their names.
-        stored_format: With 5, buckets keep their versions as entries.
-        silver_engine: The diskfile_module of the second policy.
         """
-        self.stored_format = STORED_FORMAT
         self.directory = directory
         self.row_timeout = row_timeout
-        self.engine = engine
-        self.silver_engine = silver_engine
         self.scheme = scheme
         self.classes = classes or {}
         self.node_count = nodes
@@ -125,26 +104,21 @@ class StorageNodes:
         self._services = {}
         self._stack = ExitStack()
         self._proxy_pools = deque()
+        self._declines_channels = False
         self.seen = []
-        self.unknown_methods = set()
-        """Methods that the servers reject with 405, as servers of other releases do."""
         self.refuses = lambda kind, node, environ: False
         """Selects the requests that the servers reject with 503."""
 
     def __enter__(self):
         self._stack.enter_context(idle_clock.running())
         consistency = self.proxy_settings["consistency"]
-        engine = f"diskfile_module = {self.engine}\n" if self.engine else ""
-        conf = SWIFT_CONF.replace("name = gold\n", f"name = gold\n{engine}")
-        if self.silver_engine:
-            conf = conf.replace("name = silver\n", f"name = silver\ndiskfile_module = {self.silver_engine}\n")
+        conf = SWIFT_CONF
         if scheme := self.scheme:
             conf = conf.replace("name = gold\n", "name = gold\n" + _ERASURE_CODED.format(scheme))
         for name, classes in self.classes.items():
             conf = conf.replace(f"name = {name}\n", f"name = {name}\nstorage_classes = {classes}\n")
         (self.directory / "swift.conf").write_text(
-            f"{conf}[objstore]\nconsistency = {consistency}\nstored_format = {self.stored_format}\n"
-            f"{TRAFFIC_KEY} = {TrafficMode.AUTHENTICATED}\n"
+            f"{conf}[objstore]\nconsistency = {consistency}\n{TRAFFIC_KEY} = {TrafficMode.AUTHENTICATED}\n"
         )
         (self.directory / KEY_FILE).write_text(KEY.hex())
         self._stack.enter_context(patch.object(account_update, "WAIT_MAX_S", float(self.row_timeout)))
@@ -167,11 +141,6 @@ class StorageNodes:
         for pool in self._proxy_pools:
             pool.close()
         self._stack.close()
-
-    @property
-    def has_native_format(self):
-        """Whether a bucket of the default policy keeps its versions as entries."""
-        return True
 
     def port(self, node, kind):
         return self._services[node, kind].listener.getsockname()[1]
@@ -210,7 +179,7 @@ class StorageNodes:
     def merge_pending_rows(self):
         """Does now what the container servers do soon after a write. Daemons find work in the committed rows."""
         drives = (each for node in range(self.node_count) for each in self.device_root(node).glob("*"))
-        merge_pending_rows(drives, self.stored_format)
+        merge_pending_rows(drives)
 
     def replace(self, node, kind, app):
         """Replaces a server with another application."""
@@ -253,13 +222,17 @@ class StorageNodes:
     def _recorded(self, kind, node, app):
         def recording(environ, start_response):
             self.seen.append((kind, node, environ["REQUEST_METHOD"], environ["PATH_INFO"], dict(environ)))
-            if environ["REQUEST_METHOD"] in self.unknown_methods:
+            if self._declines_channels and environ["REQUEST_METHOD"] == WRITES:
                 return plain(405)(environ, start_response)
             if self.refuses(kind, node, environ):
                 return plain(503)(environ, start_response)
             return app(environ, start_response)
 
         return recording
+
+    def decline_write_channels(self):
+        """Makes the servers refuse new write channels, so that all writes of later proxies travel as HTTP requests."""
+        self._declines_channels = True
 
     def asked(self, kind, method):
         return [environ for seen_kind, _, seen, _, environ in self.seen if (seen_kind, seen) == (kind, method)]
