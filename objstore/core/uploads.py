@@ -4,7 +4,6 @@ A bucket's uploads are stored in a hidden container of its account:
 
     the hidden container of bucket b               \0uploads\0b
     upload u of key k, in progress                 \0open\0k\0u
-    the same upload, once it is an object          \0done\0k\0u
     its 7th part                                   \0part\0u\000007
     a nested manifest that starts at part 129      \0part\0u\0m00129-<digest>
     marker: a part was replaced                    \0part\0u\0again
@@ -12,10 +11,10 @@ A bucket's uploads are stored in a hidden container of its account:
     marker: the object may be committed now        \0part\0u\0commit
     marker: its parts count for no quota           \0released\0u
     in the expiry queue only: check its parts      \0release\0k\0u
+    completed upload with an old id; only deleted  \0done\0k\0u
 
 An upload's id begins with its start time, so the uploads of a key are listed in the order in which they began. Its end
-shows whether it began as a native upload: its record serves as its commit marker, and its object as the record of its
-completion. An adopted upload is a native one that continues an upload of Swift's, whose id its client keeps using.
+shows its origin. An adopted upload continues an upload of Swift's, whose id its client keeps using.
 """
 
 import hashlib
@@ -31,8 +30,6 @@ PART_NUMBER_MAX = 10_000
 UPLOAD_ID = "x-object-sysmeta-s3api-upload-id"
 """Stored on an object: the id of the upload that created it, and whose parts it needs."""
 S3_ETAG = "x-object-sysmeta-s3api-etag"
-COMPLETED_VERSION = "x-object-sysmeta-objstore-version"
-"""Stored on a completion record: the version id of the object."""
 BUCKET_FLAG = "objstore-uploads"
 """The system metadata that marks a container that has, or had, uploads."""
 PARTS = "x-object-sysmeta-objstore-parts"
@@ -45,6 +42,8 @@ COMMITTING = "x-object-transient-sysmeta-objstore-committing"
 """Stored on an upload's record: a request may be committing the object."""
 FIRST_COMPLETION = "first"
 """The value of COMMITTING on a record that only one completion has marked. Any other value stands for several."""
+CONVERTED = "x-object-transient-sysmeta-objstore-converted"
+"""Stored on the record of an upload with an old id: the upgrade has given it the marks that it needs."""
 REPLACED = "x-object-transient-sysmeta-objstore-replaced"
 """Stored on an upload's record: `<number>:<ticks>` for each part whose writes up to that time may be overwritten."""
 CHECKSUM_PARAMETER = "checksum"
@@ -58,7 +57,7 @@ _SWIFTS = "+segments"
 PARTS_PREFIX, _MANIFEST = f"{RESERVED}part{RESERVED}", "m"
 RELEASED_PREFIX = f"{RESERVED}released{RESERVED}"
 _RELEASE_PREFIX = f"{RESERVED}release{RESERVED}"
-_NATIVE_SUFFIX, _ADOPTED_SUFFIX = "00000005", "00000006"
+_OWN_SUFFIX, _ADOPTED_SUFFIX = "00000005", "00000006"
 _TIME_DIGITS = 16
 _swift_record = re.compile(r"(.+)/([A-Za-z0-9_=-]{48})", re.DOTALL).fullmatch
 _is_id = re.compile(r"[0-9a-f]{32}").fullmatch
@@ -102,24 +101,19 @@ def is_part_path(path: str) -> bool:
 
 
 def new_id(at: Timestamp, random: bytes) -> str:
-    """Returns the id of a new upload. `random` is eight random bytes."""
-    return f"{at.ticks:016x}{random.hex()}"
+    """Returns the id of a new upload, which contains the first four of the random bytes."""
+    return f"{at.ticks:016x}{random[:4].hex()}{_OWN_SUFFIX}"
 
 
-def as_native(upload: str) -> str:
-    """Turns a new id into that of a native upload. Half of its random digits remain."""
-    return upload[: -len(_NATIVE_SUFFIX)] + _NATIVE_SUFFIX
-
-
-def is_native_id(text: str) -> bool:
-    """Returns whether an upload began as a native one."""
-    return text.endswith((_NATIVE_SUFFIX, _ADOPTED_SUFFIX)) and is_id(text)
+def is_old_id(text: str) -> bool:
+    """Returns whether an id has no suffix. Such an upload began before the upgrade, and may have a DONE record."""
+    return is_id(text) and not text.endswith((_OWN_SUFFIX, _ADOPTED_SUFFIX))
 
 
 def adopted_id(swift_id: str, began: Timestamp) -> str:
     """Returns the id under which an upload of Swift's is stored once it is adopted."""
     digest = hashlib.sha256(swift_id.encode("utf-8", "surrogateescape")).digest()
-    return new_id(began, digest[:4]) + _ADOPTED_SUFFIX
+    return new_id(began, digest).removesuffix(_OWN_SUFFIX) + _ADOPTED_SUFFIX
 
 
 def is_adopted_id(text: str) -> bool:
@@ -182,18 +176,13 @@ def part_name(upload: str, number: int) -> str:
     return f"{parts_prefix(upload)}{number:05d}"
 
 
-def manifest_name(upload: str, first: int, digest: str = "") -> str:
-    """Returns the name of a nested manifest. The arguments are those of manifest_suffix()."""
-    return parts_prefix(upload) + manifest_suffix(first, digest)
-
-
-def manifest_suffix(first: int, digest: str) -> str:
-    """Returns what follows the upload's prefix in the name of a nested manifest.
+def manifest_name(upload: str, first: int, digest: str) -> str:
+    """Returns the name of a nested manifest.
 
     first: The position of its first part in the object, from 1.
     digest: Identifies its content, so that completions with different lists never write the same name.
     """
-    return f"{_MANIFEST}{first:05d}" + (f"-{digest}" if digest else "")
+    return f"{parts_prefix(upload)}{_MANIFEST}{first:05d}-{digest}"
 
 
 def replaced_marker_name(upload: str, hundred: int | None = None) -> str:
@@ -232,6 +221,13 @@ def is_swift_upload_container(name: str) -> bool:
 
 def swift_upload_prefix(key: str, upload: str) -> str:
     return f"{key}/{upload}/"
+
+
+def place_of_parts(bucket: str, key: str, upload: str) -> tuple[str, str]:
+    """Returns the container of an upload's parts, and the prefix of their names. The id may be one of Swift's."""
+    if is_id(upload):
+        return hidden_container(bucket), parts_prefix(upload)
+    return swift_upload_container(bucket), swift_upload_prefix(key, upload)
 
 
 def parse_swift_upload(name: str) -> tuple[str, str] | None:

@@ -1,6 +1,6 @@
-"""Hands the open multipart uploads of earlier releases and of Swift over to the native protocol.
+"""Converts the open multipart uploads of earlier releases and of Swift. The servers refuse those that it has not.
 
-An upload of an earlier release already has the native names, and only needs a mark if a completion has been cut off.
+An upload of an earlier release keeps its names, and gets the marks that the present protocol would have left.
 An upload of Swift's is in a container in which clients can write, so it is adopted: its record and its parts move to
 the hidden container. Completed uploads stay as they are. See doc/formats/objects.md.
 
@@ -18,6 +18,7 @@ from objstore.core.row_etag import joined
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import (
     COMMITTING,
+    CONVERTED,
     KEY,
     PART_NUMBER_MAX,
     REPLACED,
@@ -27,7 +28,7 @@ from objstore.core.uploads import (
     adopted_id,
     commit_marker_name,
     hidden_container,
-    is_native_id,
+    is_old_id,
     parse_swift_upload,
     part_name,
     replaced_marker_name,
@@ -39,7 +40,8 @@ from objstore.http.wsgi.environ import WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.migrate.kept_keys import KeptKey
-from objstore.object_access.contents import EmptyRecord, ExactCopy
+from objstore.migrate.versions import needs_conversion
+from objstore.object_access.contents import ExactCopy
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.links import EMPTY_ETAG, LINK_HEADERS
 from objstore.object_access.store import Applied, NameState, WriteResult
@@ -70,16 +72,16 @@ def upload_containers(bucket: str) -> tuple[str, ...]:
 def convert_uploads(app: WSGIApp, account: str, bucket: str, on_progress: Callable[[int, int], None]) -> list[KeptKey]:
     """Converts the open uploads of a bucket, and returns one entry for each that has failed.
 
-    Raises StoreUnavailable if the bucket or the list of its uploads cannot be read, or if it is not in format 6.
+    Raises StoreUnavailable if the bucket or the list of its uploads cannot be read, or if its versions are links.
 
     app: A pipeline with the filters versioned_writes and symlink, and with the cluster's encryption.
     on_progress: Is called with the number of parts and bytes that have just been copied.
     """
     uploads = uploads_for_daemon(InternalClient(app, "objstore upgrade"), account, bucket)
-    if not uploads.request.info.exists:
+    if not (info := uploads.request.info).exists:
         return []
-    if not uploads.cleanup.has_only_native_uploads(uploads.request.info):
-        raise StoreUnavailable(f"The storage policy of the bucket {bucket!r} cannot have native uploads.")
+    if needs_conversion(info) and not info.has_kept_keys:  # The object of an upload would not be found.
+        raise StoreUnavailable(f"The versions of the bucket {bucket!r} have to be converted before its uploads.")
     conversion, kept = _UploadConversion(uploads, on_progress), []
     for key, upload, convert in conversion.steps():
         try:
@@ -112,16 +114,18 @@ class _UploadConversion:
     # Uploads of earlier releases
 
     def _take_over(self, key: str, upload: str) -> None:
-        """Marks the record if a completion may have stored the object. The native protocol reads nothing else."""
+        """Marks the record if a completion may have stored the object. The servers read nothing else."""
         has_marker = self._store.head(self._hidden._replace(obj=commit_marker_name(upload))).is_there
-        if is_native_id(upload) and not has_marker:
+        if not (is_old_id(upload) or has_marker):
             return
         name = self._hidden._replace(obj=upload_name(UploadState.OPEN, key, upload))
-        if not (record := self._store.head(name)).is_there:
+        if not (record := self._store.head(name)).is_there or CONVERTED in record.headers:
             return
+        self._renew_replaced_markers(key, upload)
+        marks = {CONVERTED: "yes"}
         if COMMITTING not in record.headers and (has_marker or self._may_have_object(key, upload)):
-            _check(self._store.touch(name, record, more={COMMITTING: SEVERAL_COMPLETIONS}), "Its record")
-        self._list_replaced_marker(key, upload)
+            marks[COMMITTING] = SEVERAL_COMPLETIONS
+        _check(self._store.touch(name, record, more=marks), "Its record")
 
     def _may_have_object(self, key: str, upload: str) -> bool:
         try:
@@ -133,13 +137,11 @@ class _UploadConversion:
         path = self._bucket._replace(obj=key)
         return self._cleanup.object_using_parts(path, self._store.info(path), UploadedObject(upload)) is not None
 
-    def _list_replaced_marker(self, key: str, upload: str) -> None:
-        """The native protocol finds the marker of replaced parts in the listing, and the earlier one on the drives."""
-        name = replaced_marker_name(upload)
-        marker = self._hidden._replace(obj=name)
-        if self._store.head(marker).is_there and name not in self._cleanup.parts(self._bucket, upload)[1]:
-            content = EmptyRecord({"content-type": "application/octet-stream", KEY: quoted(key)})
-            _check(self._store.write(marker, content), "Its marker of replaced parts")
+    def _renew_replaced_markers(self, key: str, upload: str) -> None:
+        """An old marker of replaced parts may have no row, and may stand for all parts without further markers."""
+        if self._store.head(self._hidden._replace(obj=replaced_marker_name(upload))).is_there:
+            stored = self._uploads.upload(key, upload)
+            stored.mark_replaced([part.number for part in stored.parts.listed()])
 
     # Uploads of Swift
 

@@ -7,9 +7,10 @@ Each of these locations is read with X-Newest, and the parts are only deleted on
 the parts. The parts are queued for the expirer, which waits for the downloads that are in progress
 (wire/part_holds.py). If the queue refuses them, they are deleted at once.
 
-For a native upload, a request only queues the release, and the expirer has the locations read. The expirer and the
-upload reaper act without a client's request, so they also demand the proof of unused_parts.py. Under a quota,
-the request reads the locations too, and marks the parts as released, so that they stop counting at once.
+A request only queues the release, and the expirer has the locations read. The expirer and the upload reaper act without
+a client's request, so they also demand the proof of unused_parts.py. Under a quota, the request reads the locations
+too, and marks the parts as released, so that they stop counting at once. The request itself releases the parts in
+BUCKET+segments, which belong to uploads that Swift has completed.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -18,7 +19,6 @@ from dataclasses import dataclass
 
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.uploads import (
     RELEASED_PREFIX,
@@ -28,12 +28,10 @@ from objstore.core.uploads import (
     commit_marker_name,
     hidden_container,
     is_id,
-    is_native_id,
+    is_old_id,
     parse_upload,
-    parts_prefix,
+    place_of_parts,
     release_name,
-    swift_upload_container,
-    swift_upload_prefix,
     upload_name,
     upload_of_part,
 )
@@ -43,7 +41,7 @@ from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.store import is_gone
-from objstore.object_layer.histories import history_of
+from objstore.object_layer.entries.key import KeyEntries
 from objstore.object_layer.legacy import container_named, location_of
 from objstore.object_layer.unused_parts import Unused, prove_unused
 from objstore.object_layer.upload_marks import COMMIT_S_MAX
@@ -74,24 +72,10 @@ class PartCleanup:
     def __init__(self, store: BoundStore) -> None:
         self.store = store
 
-    def is_native(self, upload: str, info: ContainerInfo) -> bool:
-        """Returns whether a request may leave what only the native format has. An operator can have lowered that."""
-        if is_native_id(upload):
-            return self.store.keeps_entries(info.policy_index)
-        return is_id(upload) and self.has_only_native_uploads(info)
-
-    def has_only_native_uploads(self, info: ContainerInfo) -> bool:
-        """Returns whether the native protocol serves all uploads of a bucket, however they began."""
-        return self.store.keeps_entries(info.policy_index) and self.store.stored_format() >= CHECKSUMS_FORMAT
-
-    def may_lack_commit_marker(self, upload: str, info: ContainerInfo) -> bool:
-        """Returns whether a completion of an upload may have marked only its record."""
-        return is_native_id(upload) or self.is_native(upload, info)
-
     def release_soon(self, path: ClientPath, info: ContainerInfo, made: UploadedObject) -> None:
-        """Has the expirer call release() for a native upload, and calls it for any other, or if the queue refuses."""
+        """Has the expirer call release(). Calls it at once for an upload of Swift's, or if the queue refuses."""
         entry = release_name(path.obj or "", made.upload)
-        if not (self.is_native(made.upload, info) and self.store.delete_later(_hidden(path), [entry])):
+        if not (is_id(made.upload) and self.store.delete_later(_hidden(path), [entry])):
             self.release(path, info, made)
         elif self.store.counts_bytes(path):
             with suppress(StoreUnavailable):  # The parts then count until they are deleted.
@@ -108,10 +92,10 @@ class PartCleanup:
         is_over: bool = False,
         is_due: Callable[[Unused], bool] | None = None,
     ) -> bool:
-        """Deletes the parts and the completion record of an upload, unless an object under `path` needs them.
+        """Deletes the parts of an upload and any DONE record, unless an object under `path` needs them.
 
-        An upload with a commit marker keeps its parts too, while it is open or the marker is recent. A completion may
-        then store the object again. So does a native upload that is still open.
+        An upload also keeps its parts while it is open, or has a recent commit marker. A completion may then store the
+        object again.
 
         is_over: Whether the caller knows that no request is completing the upload.
         is_due: A daemon passes this to demand the proof of unused_parts.py, and to decide by its result.
@@ -121,12 +105,10 @@ class PartCleanup:
         if (parts := self._unused_parts(path, info, made, is_over=is_over)) is None:
             return False
         container, rows = parts
-        if is_due is not None and rows:
-            is_native = self.may_lack_commit_marker(made.upload, info)
-            if not is_due(prove_unused(self.store, path, made.upload, rows, is_native=is_native)):
-                return False
+        if is_due is not None and rows and not is_due(prove_unused(self.store, path, made.upload, rows)):
+            return False
         self.delete_listed(container, rows)
-        if is_over or not is_native_id(made.upload):
+        if is_over or is_old_id(made.upload) or not is_id(made.upload):
             self.delete_now(_hidden(path), [upload_name(UploadState.DONE, path.obj or "", made.upload)])
         return True
 
@@ -137,11 +119,11 @@ class PartCleanup:
         # The order matters. An abort writes its marker before it deletes the record, and a completion stores the object
         # before it deletes either.
         record = _hidden(path)._replace(obj=upload_name(UploadState.OPEN, path.obj or "", made.upload))
-        if self.may_lack_commit_marker(made.upload, info) and self.store.head(record).is_there:
+        if is_id(made.upload) and self.store.head(record).is_there:
             return None
         parts = None if is_over else self.listed_parts(path, made.upload)
         has_marker = parts is not None and any(row["name"] == commit_marker_name(made.upload) for row in parts[1])
-        if has_marker and self._may_be_completed(record, made.upload):
+        if has_marker and self._has_recent_marker(path, made.upload):
             return None
         if has_marker or not is_id(made.upload):  # Completions with different lists may have stored other ETags.
             made = UploadedObject(made.upload, "", made.at)
@@ -149,11 +131,9 @@ class PartCleanup:
             return None
         return parts or self.listed_parts(path, made.upload)
 
-    def _may_be_completed(self, record: ClientPath, upload: str) -> bool:
-        """Returns whether a request may still store the object of an upload whose commit marker is listed."""
-        if self.store.head(record).is_there:
-            return True
-        marker = self.store.head(record._replace(obj=commit_marker_name(upload)))
+    def _has_recent_marker(self, path: ClientPath, upload: str) -> bool:
+        """Returns whether a request may still store the object of an upload that has ended."""
+        marker = self.store.head(_hidden(path)._replace(obj=commit_marker_name(upload)))
         return marker.is_there and self.store.clock.now().seconds - marker.changed.seconds < COMMIT_S_MAX
 
     def clear(self, path: ClientPath) -> None:
@@ -183,7 +163,6 @@ class PartCleanup:
 
         After the last one, it raises if a listed version that may need them cannot be read.
         """
-        info = info.for_key(path.obj or "")
         others = []
         for name, row in self.possible_owners(path, info, uploaded):
             state = self.store.head(name)
@@ -193,14 +172,13 @@ class PartCleanup:
                 others.append((row, state))
         for row, state in others:
             check_stored(row, state)
-        self.store.check_not_converted(path, info)
 
     def possible_owners(
         self, key: ClientPath, info: ContainerInfo, uploaded: UploadedObject
     ) -> Iterator[PossibleOwner]:
         """Yields every name that may need the parts. An object is stored as a version before it leaves its key."""
         if info.has_versions:
-            yield from history_of(self.store, key, info).multipart_names(uploaded.etag, uploaded.at)
+            yield from KeyEntries(self.store, key).multipart_names(uploaded.etag, uploaded.at)
             return
         yield PossibleOwner(key)
         if (location := location_of(info)) is not None and (archive := container_named(location[0])) is not None:
@@ -210,18 +188,10 @@ class PartCleanup:
 
     # Removal
 
-    def parts(self, path: ClientPath, upload: str) -> tuple[ClientPath, list[str]]:
-        """Returns the container and the names of an upload's parts, manifests and markers."""
-        container, rows = self.listed_parts(path, upload)
-        return container, [row["name"] for row in rows]
-
     def listed_parts(self, path: ClientPath, upload: str) -> tuple[ClientPath, list[Row]]:
-        """Works like parts(), but returns the rows."""
-        if is_id(upload):
-            container, prefix = _hidden(path), parts_prefix(upload)
-        else:
-            container = path._replace(container=swift_upload_container(path.container or ""))
-            prefix = swift_upload_prefix(path.obj or "", upload)
+        """Returns the container and the rows of an upload's parts, manifests and markers."""
+        name, prefix = place_of_parts(path.container or "", path.obj or "", upload)
+        container = path._replace(container=name, obj=None)
         return container, list(self.store.rows(container, prefix))
 
     def delete_listed(self, container: ClientPath, rows: Sequence[Row]) -> None:

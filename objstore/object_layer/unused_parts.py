@@ -7,8 +7,8 @@ and a 404 ends the search. Damage can hide an owner at each of these steps, so t
 2. The bucket exists, or a majority of its replicas has its deletion.
 3. The key's drives have no owner among the entries that are not listed, or under the key itself.
 4. The drives have the object of each row that may be an owner, or a later write or tombstone in its place.
-5. The containers in which the bucket keeps old versions exist. A versions container that its settings do not name is
-   searched too, because the bucket may have been lost and created again.
+5. The archive of a bucket with X-Versions-Location or X-History-Location exists.
+6. No owner is among the versions that the upgrade has left in their old container, as it does if the bucket was lost.
 """
 
 from collections.abc import Iterator, Sequence
@@ -20,17 +20,8 @@ from objstore.core.existence import Existence
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
-from objstore.core.uploads import (
-    COMPLETED_VERSION,
-    KEY,
-    UPLOAD_ID,
-    UploadState,
-    commit_marker_name,
-    hidden_container,
-    start_time_of,
-    upload_name,
-)
-from objstore.core.version_names import version_name, versions_container
+from objstore.core.uploads import KEY, UPLOAD_ID, commit_marker_name, hidden_container, start_time_of
+from objstore.core.version_names import versions_container
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import StoreUnavailable
@@ -38,7 +29,6 @@ from objstore.object_access.store import NameState
 from objstore.object_layer.entries.key import KeyEntries
 from objstore.object_layer.legacy import container_named, location_of
 from objstore.object_layer.version_history import check_stored, is_multipart_row, listed_multipart_names
-from objstore.wire.consistency.times import timestamp_in
 
 
 class Unused(Enum):
@@ -49,15 +39,13 @@ class Unused(Enum):
     INFERRED = auto()
     """No owner was found, and nothing records what became of it."""
     UNLISTED = auto()
-    """The same, but only a listing says so. In Swift's formats, a key's old versions can be on any drives."""
+    """The same, but only a listing says so. The old versions in an archive can be on any drives."""
 
 
-def prove_unused(store: BoundStore, key: ClientPath, upload: str, parts: Sequence[Row], *, is_native: bool) -> Unused:
+def prove_unused(store: BoundStore, key: ClientPath, upload: str, parts: Sequence[Row]) -> Unused:
     """Confirms that no object needs the parts with these rows, for which PartCleanup has found no owner.
 
     Raises StoreUnavailable with the reason if that cannot be proved.
-
-    is_native: The upload may have been completed without a completion record.
     """
     _check_key(store, key, parts)
     info = store.info(key)
@@ -72,33 +60,9 @@ def prove_unused(store: BoundStore, key: ClientPath, upload: str, parts: Sequenc
     _check_old_versions(store, key, info, upload)
     if not info.exists or any(row["name"] == commit_marker_name(upload) for row in parts):
         return Unused.RECORDED
-    has_old_format = info.has_legacy_versions or (info.has_versions and not info.has_entries)
-    if not has_old_format and any(at >= start_time_of(upload) for at in removed):
-        return Unused.RECORDED
-    if not is_native and _has_recorded_end(store, key, upload):
-        return Unused.RECORDED
-    return Unused.UNLISTED if has_old_format else Unused.INFERRED
-
-
-def _has_recorded_end(store: BoundStore, key: ClientPath, upload: str) -> bool:
-    """Returns whether an upload that is not native was aborted, or became a version that now has a tombstone.
-
-    Its completion stores the completion record before it deletes the upload's record.
-    """
-    name, bucket = key.obj or "", key.container or ""
-
-    def record(state: UploadState) -> NameState:
-        return store.head(key._replace(container=hidden_container(bucket), obj=upload_name(state, name, upload)))
-
-    if not (done := record(UploadState.DONE)).is_there:
-        return _is_tombstone(record(UploadState.OPEN))
-    at = timestamp_in(done.headers, COMPLETED_VERSION)
-    version = key._replace(container=versions_container(bucket), obj=version_name(name, at))
-    return at.is_set() and _is_tombstone(store.head(version))
-
-
-def _is_tombstone(state: NameState) -> bool:
-    return not state.is_there and state.changed.is_set()
+    if info.has_legacy_versions:
+        return Unused.UNLISTED
+    return Unused.RECORDED if any(at >= start_time_of(upload) for at in removed) else Unused.INFERRED
 
 
 def _check_key(store: BoundStore, key: ClientPath, parts: Sequence[Row]) -> None:
@@ -133,7 +97,7 @@ def _check_drives(
 
 def _rows(store: BoundStore, key: ClientPath, info: ContainerInfo) -> Iterator[Row]:
     """Yields the rows of a key in the bucket itself."""
-    if info.has_entries:
+    if info.has_versions:
         yield from (entry.row for entry in KeyEntries(store, key).entries())
     elif info.exists:
         yield from (row for row in store.page(key, {"prefix": key.obj or "", "limit": "1"}) if row["name"] == key.obj)
@@ -141,9 +105,6 @@ def _rows(store: BoundStore, key: ClientPath, info: ContainerInfo) -> Iterator[R
 
 def _check_old_versions(store: BoundStore, key: ClientPath, info: ContainerInfo, upload: str) -> None:
     versions = key._replace(container=versions_container(key.container or ""))
-    if info.has_versions and not info.has_entries:
-        _check_not_lost(store, versions)
-        return
     if (location := location_of(info)) is not None and (archive := container_named(location[0])) is not None:
         _check_not_lost(store, key._replace(container=archive))
     for name, _ in listed_multipart_names(store, versions, f"\0{key.obj}\0", "", ""):

@@ -11,7 +11,7 @@ from contextlib import closing, suppress
 
 from objstore.core.encryption import ENCRYPTION, ObjectEncryption
 from objstore.core.row_etag import joined, split
-from objstore.core.uploads import S3_ETAG, UPLOAD_ID, commit_marker_name, parts_prefix
+from objstore.core.uploads import UPLOAD_ID, commit_marker_name, parts_prefix
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import ExactCopy
@@ -41,14 +41,14 @@ class UploadCopy:
         self._upload = self._uploads.new_upload(request.path.obj or "")
         self._names: dict[str, None] = {}
 
-    def complete(self, put: Callable[[], SubResponse], etag: str) -> SubResponse:
-        """Copies the parts, and then calls put(), which stores the result of manifest(). `etag` is that of S3."""
-        _, names = self._uploads.cleanup.parts(self._key, self._source)
+    def complete(self, put: Callable[[], SubResponse]) -> SubResponse:
+        """Copies the parts, and then calls put(), which stores the result of manifest()."""
+        names = (row["name"] for row in self._uploads.cleanup.listed_parts(self._key, self._source)[1])
         self._names = dict.fromkeys(name for name in names if name != commit_marker_name(self._source))
         self._upload.begin(self._headers)
         try:
             bounded_map(_CONCURRENCY, self._copy, list(self._names))
-            return self._upload.complete(put, {S3_ETAG: etag}, ())
+            return self._upload.complete(put)
         except OperationRefused:
             with suppress(OperationRefused):  # The upload then stays in progress, until a user or a rule aborts it.
                 self._upload.abort()

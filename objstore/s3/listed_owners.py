@@ -29,7 +29,7 @@ def list_owner(call: S3Call, headers: dict[str, str]) -> None:
 def marker_headers(call: S3Call) -> dict[str, str]:
     """Returns the environ entries with which a DELETE adds the owner to the row of its marker. Raises S3Error."""
     owner = owner_of_marker(call)
-    if owner == call.owner or not call.bucket_info.has_entries:
+    if owner == call.owner or not call.bucket_info.has_versions:
         return {}
     return {_ROW_KEY: with_parameters("", {S3_OWNER: quoted(owner)})}
 

@@ -23,8 +23,8 @@ from objstore.object_access.kept_keys import key_refusal
 from objstore.object_access.permissions import require
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
-from objstore.object_layer.conversion.requests import in_snapshot
 from objstore.object_layer.imported_ids import imported_id_of
+from objstore.object_layer.snapshots.reads import SnapshotReader
 from objstore.s3.actions import amend, s3_request
 from objstore.s3.call import S3Call, query_of_version
 from objstore.s3.operations.snapshots import in_object_layer
@@ -89,12 +89,10 @@ def _version_id(call: S3Call, account: str, bucket: str, name: str, key: str, as
             raise OperationRefused(denied)
         if request.info.has_kept_keys:
             require(key_refusal(BoundStore.of(store, request), request.path._replace(obj=key), request.info))
-        found = in_snapshot(store, request, name, key)
+        found = SnapshotReader(store, request, name).version_id(key)
         if found is None or asked in (None, found):
             return found
-        version = request._replace(
-            path=request.path._replace(obj=key), info=request.info.for_key(key), version_id=found
-        )
+        version = request._replace(path=request.path._replace(obj=key), version_id=found)
         return found if HAS_IMPORTED_IDS in request.info.sysmeta and imported_id_of(store, version) == asked else None
 
     found = in_object_layer(call, account, bucket, find, is_authorized=False)

@@ -197,7 +197,7 @@ class AccountUploadReaper(Pass[ReapUploads | UnreadableAccountJob]):
     def _reap_parts(
         self, job: ReapUploads, turn: _Turn, uploads: UploadContainer, known: set[str], counts: Counter[str]
     ) -> None:
-        """Tries to delete the parts that have no record: those of completed native uploads, and late ones.
+        """Tries to delete the parts that have no record: those of completed uploads, and late ones.
 
         The listing may be stale, so the object service makes the final decision.
         """
@@ -213,7 +213,7 @@ class AccountUploadReaper(Pass[ReapUploads | UnreadableAccountJob]):
 
     def _has_recent_part(self, upload: StoredUpload) -> bool:
         abandoned_ticks = int((self._now_s() - self.abandoned_s) * TICKS_PER_SECOND)
-        return any(part.is_later_than(abandoned_ticks) for part in upload.parts())
+        return any(part.is_later_than(abandoned_ticks) for part in upload.parts.listed())
 
     def _may_be_committed(self, upload: StoredUpload) -> bool:
         """Returns whether a request that an abort or another completion has overtaken may still store the object."""

@@ -6,7 +6,6 @@ from datetime import UTC, datetime
 
 from objstore.core.errors import BodyTooLarge
 from objstore.core.names import quoted, wsgi_of
-from objstore.core.version_names import versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import subrequest
 from objstore.http.wsgi.environ import INFO, InfoService
@@ -20,7 +19,6 @@ from objstore.s3.protocol.errors import S3Error
 _FRESH_BUCKETS_MAX = 1000
 """The request does not name a bucket. Beyond this many, the figures come from the account's listing, which lags."""
 _PAGES_MAX = 10
-_LISTED_VERSIONS_MAX = 1000
 _CONCURRENCY = 16
 _GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 
@@ -78,25 +76,15 @@ def _usage(call: AdminCall, bucket: str) -> BucketTotals:
     if "x-container-object-count" not in headers:  # The bucket's listing is being rebuilt.
         raise S3Error("ServiceUnavailable")
     size_bytes, count = (int(headers.get(f"x-container-{name}", "0")) for name in ("bytes-used", "object-count"))
-    return BucketTotals(
-        size_bytes, count, _version_count(call, bucket, count) if "x-versions-enabled" in headers else 0
-    )
+    return BucketTotals(size_bytes, count, _version_count(call, bucket) if "x-versions-enabled" in headers else 0)
 
 
-def _version_count(call: AdminCall, bucket: str, object_count: int) -> int:
-    """Counts versions and delete markers. A large bucket in Swift's format can have uncounted null versions."""
+def _version_count(call: AdminCall, bucket: str) -> int:
+    """Counts versions and delete markers."""
     infos: InfoService = call.environ[INFO]
-    if infos.container(call.environ, call.caller.account, bucket).has_entries:
-        if (info := infos.container(call.environ, call.caller.account, bucket, fresh=True)).lacks_rows:
-            raise S3Error("ServiceUnavailable")
-        return info.entry_count
-    hidden = infos.container(call.environ, call.caller.account, versions_container(bucket), fresh=True)
-    if hidden.lacks_rows or (not hidden.exists and hidden.status not in _GONE):
+    if (info := infos.container(call.environ, call.caller.account, bucket, fresh=True)).lacks_rows:
         raise S3Error("ServiceUnavailable")
-    count = max(hidden.object_count, object_count)
-    if not 0 < count < _LISTED_VERSIONS_MAX:
-        return count
-    return len(_listing(call, bucket, f"versions&limit={2 * _LISTED_VERSIONS_MAX}"))
+    return info.entry_count
 
 
 def _listing(call: AdminCall, bucket: str, query: str) -> list[Row]:

@@ -41,7 +41,7 @@ class StagedPayload:
         """Yields the body. Raises S3Error, also if another request has replaced the part or aborted the upload."""
         call = self._part
         with opened(call, self._upload_id, is_authorized=True) as upload:
-            container, name, stored = upload.container, upload.part_name(1), upload.part(1)
+            container, name, stored = upload.parts.container, upload.parts.name(1), upload.parts.stored(1)
         if stored is None:
             raise _changed()
         for start in range(0, stored.size, _RANGE_BYTES):
@@ -90,7 +90,7 @@ def _discard(call: S3Call, upload_id: str) -> None:
     try:
         with opened(call, upload_id, "DELETE", is_authorized=True) as upload:
             if upload.abort() and upload.commit_time() is None and upload.owner() is None:
-                upload.delete([upload.part_name(1)])
+                upload.delete([upload.parts.name(1)])
     except S3Error as error:
         _log.warning("bucket=%r key=%r upload=%s: not aborted: %s", call.bucket, call.key, upload_id, error)
 

@@ -31,7 +31,7 @@ from objstore.core.names import quoted, wsgi_of
 from objstore.core.replicas import REPLICA
 from objstore.core.row_etag import joined
 from objstore.core.stubs import STORED_CLASS
-from objstore.core.uploads import CHECKSUM_PARAMETER, KEY, S3_ETAG, UPLOAD_ID, UploadState
+from objstore.core.uploads import CHECKSUM_PARAMETER, KEY, UPLOAD_ID, UploadState
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.errors import error_response
@@ -43,7 +43,8 @@ from objstore.object_access.request import ObjectRequest
 from objstore.object_layer.replicas.headers import written_headers
 from objstore.object_layer.replicas.merge import MERGED, IncomingReplica
 from objstore.object_layer.service import ObjectService
-from objstore.object_layer.uploads import StoredUpload, UploadedPart
+from objstore.object_layer.upload_parts import UploadedPart
+from objstore.object_layer.uploads import StoredUpload
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3.call import S3Call
 from objstore.s3.operations.multipart.completion import manifest_of
@@ -210,7 +211,7 @@ class _EntryMerge:
         with uploads_of(self._call, "HEAD", is_authorized=True) as uploads:
             found = (uploads.upload(key, each) for key, each, _ in uploads.listed(UploadState.OPEN, f"{version.key}\0"))
             upload = next((each for each in found if (each.open_record() or {}).get(REPLICA) == self._identity), None)
-            stored = {(part.number, part.etag) for part in upload.parts()} if upload is not None else set()
+            stored = {(part.number, part.etag) for part in upload.parts.listed()} if upload is not None else set()
             kept = takewhile(lambda part: (part.number, part.etag) in stored, version.parts)
             kept_bytes = sum(part.size_bytes for part in kept)
             if self._offset is None or self._offset > kept_bytes:
@@ -250,7 +251,7 @@ class _EntryMerge:
 
         def complete(objects: ObjectService, request: ObjectRequest) -> SubResponse:
             store = partial(objects.merge, request, self._replica)
-            return objects.uploads(request).upload(version.key, upload.id).complete(store, {S3_ETAG: version.etag}, ())
+            return objects.uploads(request).upload(version.key, upload.id).complete(store)
 
         entries = {keys.OBJECT_CALL: complete, keys.SEGMENTS: segments, **manifest}
         return self._send("PUT", written_headers(version) | encryption, entries, "multipart-manifest=put")[MERGED]

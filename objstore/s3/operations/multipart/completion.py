@@ -25,13 +25,14 @@ from objstore.core.names import quoted, text_of
 from objstore.core.row_etag import joined
 from objstore.core.uploads import (
     COMMITTING,
-    COMPLETED_VERSION,
+    CONVERTED,
     KEY,
     PART_NUMBER_MAX,
     PARTS,
     REPLACED,
     S3_ETAG,
     UPLOAD_ID,
+    manifest_name,
 )
 from objstore.http.s3_documents import Content, document, text_in
 from objstore.http.server.gateways import url_scheme
@@ -41,7 +42,8 @@ from objstore.http.wsgi.environ import KnownSegment
 from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.response import Response
 from objstore.object_layer.service import ObjectService
-from objstore.object_layer.uploads import StoredUpload, UploadedPart
+from objstore.object_layer.upload_parts import UploadedPart
+from objstore.object_layer.uploads import StoredUpload
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3 import encryption
 from objstore.s3.call import VERSION_ID, S3Call, written_version
@@ -66,7 +68,7 @@ _is_md5 = re.compile(r"[0-9a-f]{32}").fullmatch
 _OBJECT_SIZE = "HTTP_X_AMZ_MP_OBJECT_SIZE"
 _INHERITED = ("cache-control", "content-disposition", "content-encoding", "content-language", "expires")
 _INHERITED_PREFIXES = ("x-object-meta-", "x-object-sysmeta-", "x-object-transient-sysmeta-")
-_NOT_INHERITED = frozenset({COMMITTING, REPLACED, KIND, POLICY_VALUES, ROW_ETAG})
+_NOT_INHERITED = frozenset({COMMITTING, CONVERTED, REPLACED, KIND, POLICY_VALUES, ROW_ETAG})
 _SWIFTS_TYPE, _SWIFTS_HAS_TYPE = "x-object-sysmeta-s3api-content-type", "x-object-sysmeta-s3api-has-content-type"
 _PUT_MANIFEST = "multipart-manifest=put"
 _ROW_SIZE = f"{SENT_OVERRIDE}size"
@@ -104,12 +106,13 @@ def _complete_or_replay(call: S3Call, upload_id: str, requested: Sequence[Reques
             if not (is_refusal and upload.has_ended()) and error.code != "NoSuchUpload":
                 raise
         is_valid = all(_is_md5(part.etag) for part in requested)
-        record = upload.completion_record(_etag(requested)) if is_valid else None
-    if record is None:
+        completed = upload.completed_object(_etag(requested)) if is_valid else None
+    if completed is None:
         raise missing(upload_id)
-    stored, version = record.get(BODY_CHECKSUM, ""), record.get(COMPLETED_VERSION, "")
+    found, version = completed
+    stored = found.get(BODY_CHECKSUM, "")
     checksum, is_chosen = Checksum.load(stored), checksums.is_client_requested(stored)
-    return _response(call, _Result(record.get(S3_ETAG, ""), checksum, version, is_chosen, record.get(ENCRYPTION, "")))
+    return _response(call, _Result(found.get(S3_ETAG, ""), checksum, version, is_chosen, found.get(ENCRYPTION, "")))
 
 
 def _complete(
@@ -160,7 +163,7 @@ def _matching_part(upload: StoredUpload, requested: RequestedPart, known: Upload
     """Returns the stored part that matches the client's entry. Raises S3Error."""
     part = known
     if part is None or part.etag != requested.etag:
-        part = upload.part(requested.number)
+        part = upload.parts.stored(requested.number)
     if part is None or part.etag != requested.etag:
         raise _invalid(requested, "it is missing, or its ETag does not match")
     checksum = part.checksum
@@ -253,15 +256,11 @@ def _store_object(
     listed_class = storage_classes.row_parameters(storage_classes.of_object(upload_headers))
     headers[environ_key(ROW_ETAG)] = joined("", {"s3_etag": result.etag, **listed_class})
     list_owner(call, headers)
-    stored_checksum = ""
     if result.checksum is not None:
-        stored_checksum = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)
-        headers[checksums.STORED_KEY] = stored_checksum
-    if upload.is_native and (values := stored_values(call, names_uploader=False)):
+        headers[checksums.STORED_KEY] = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)
+    if values := stored_values(call, names_uploader=False):
         headers[environ_key(POLICY_VALUES)] = values
-    known = {S3_ETAG: result.etag, POLICY_VALUES: stored_values(call), ENCRYPTION: result.encryption}
-    record = {name: value for name, value in {**known, BODY_CHECKSUM: stored_checksum}.items() if value}
-    store = partial(ObjectService.complete_upload, upload=upload.shown_id, record=record, unused=unused, chosen=parts)
+    store = partial(ObjectService.complete_upload, upload=upload.shown_id, unused=unused, chosen=parts)
     put = partial(call.forward, "PUT", query=_PUT_MANIFEST, headers=headers, condition=condition)
     response = put(facts={keys.OBJECT_CALL: store, keys.SEGMENTS: segments})
     if response.status == HTTPStatus.SERVICE_UNAVAILABLE and met_damage.get() is not None:
@@ -277,8 +276,9 @@ def manifest_of(
     call: S3Call, upload: StoredUpload, parts: Sequence[UploadedPart], encrypted: str, *, is_authorized: bool = False
 ) -> tuple[list[KnownSegment], dict[str, str]]:
     """Stores any nested manifests. Returns the segments and the environ entries of the object. Raises S3Error."""
+    stored = upload.parts
     segments = [
-        KnownSegment(f"/{upload.container}/{upload.part_name(part.number)}", part.etag, part.size, part.modified)
+        KnownSegment(f"/{stored.container}/{stored.name(part.number)}", part.etag, part.size, part.modified)
         for part in parts
         if part.size
     ]
@@ -302,7 +302,7 @@ def _store_nested_manifest(
     some = segments[first : first + PARTS_PER_MANIFEST]
     content = json.dumps([(each.name, each.etag, each.size, each.last_modified) for each in some])
     digest = hashlib.sha256(content.encode()).hexdigest()[:32]
-    name = upload.manifest_name(first + 1, digest)
+    name = f"/{upload.parts.container}/{manifest_name(upload.id, first + 1, digest)}"
     store = partial(ObjectService.put_nested_manifest, upload=upload.shown_id, first=first + 1, digest=digest)
     facts = {keys.OBJECT_CALL: store, keys.SEGMENTS: some}
     headers = {KEY: quoted(call.key), _ROW_SIZE: "0", **({ENCRYPTION: encrypted} if encrypted else {})}
@@ -313,7 +313,7 @@ def _store_nested_manifest(
         raise call.failure(response)
     response.discard()
     size = sum(segment.size for segment in some)
-    return KnownSegment(f"/{upload.container}/{name}", response.headers["etag"].strip('"'), size, is_manifest=True)
+    return KnownSegment(name, response.headers["etag"].strip('"'), size, is_manifest=True)
 
 
 def _object_headers(upload_headers: Mapping[str, str]) -> dict[str, str]:

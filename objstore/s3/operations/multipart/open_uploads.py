@@ -1,12 +1,9 @@
-"""Enumerates a bucket's open uploads in listing order, including those that Swift's own S3 API created."""
+"""Enumerates a bucket's open uploads in listing order."""
 
-import re
 from collections.abc import Iterator
 from functools import cache, partial
-from heapq import merge
 from typing import NamedTuple
 
-from objstore.core.names import quoted
 from objstore.core.row_etag import split
 from objstore.core.uploads import (
     AFTER_IDS,
@@ -24,11 +21,9 @@ from objstore.http.status import HTTPStatus
 from objstore.object_layer.uploads import UploadContainer
 from objstore.s3.call import S3Call
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
-from objstore.s3.operations.multipart.upload import UploadAccounts, rows_of, uploads_of
+from objstore.s3.operations.multipart.upload import UploadAccounts, uploads_of
 from objstore.s3.protocol import storage_classes
 
-_SWIFTS_PART = re.compile(r"(.+/[A-Za-z0-9_=-]{48}/)[0-9]+", re.DOTALL).fullmatch
-_AFTER_NUMBERS, _AFTER_IDS = ":", "~"
 _PAGE_ROWS = 1001
 """A full page of S3, and one more row that shows whether it is truncated."""
 
@@ -47,14 +42,7 @@ class OpenUpload(NamedTuple):
 def open_uploads(call: S3Call, prefix: str, key_marker: str, upload_marker: str) -> Iterator[OpenUpload]:
     """Yields the open uploads after the markers. Raises S3Error."""
     with uploads_of(call, "GET") as uploads:
-        if uploads.cleanup.has_only_native_uploads(uploads.request.info):
-            yield from _own_uploads(call, uploads, prefix, _stored_marker(uploads, key_marker, upload_marker))
-            return
-        marker = upload_name(UploadState.OPEN, key_marker, upload_marker or AFTER_IDS) if key_marker else ""
-        yield from merge(
-            _own_uploads(call, uploads, prefix, marker),
-            _uploads_created_by_swift(call, prefix, key_marker, upload_marker),
-        )
+        yield from _listed(call, uploads, prefix, _stored_marker(uploads, key_marker, upload_marker))
 
 
 def _stored_marker(uploads: UploadContainer, key: str, upload: str) -> str:
@@ -66,7 +54,7 @@ def _stored_marker(uploads: UploadContainer, key: str, upload: str) -> str:
     return upload_name(UploadState.OPEN, key, upload or AFTER_IDS)
 
 
-def _own_uploads(call: S3Call, uploads: UploadContainer, prefix: str, marker: str) -> Iterator[OpenUpload]:
+def _listed(call: S3Call, uploads: UploadContainer, prefix: str, marker: str) -> Iterator[OpenUpload]:
     shows_adopted = cache(partial(_may_list_swifts, call))
     for key, upload, row in uploads.listed(UploadState.OPEN, prefix, marker, _PAGE_ROWS):
         if is_adopted_id(upload) and not shows_adopted():
@@ -85,30 +73,6 @@ def _may_list_swifts(call: S3Call) -> bool:
         raise call.failure(response)
     response.discard()
     return response.is_success or response.status == HTTPStatus.NOT_FOUND
-
-
-def _uploads_created_by_swift(call: S3Call, prefix: str, key_marker: str, upload_marker: str) -> list[OpenUpload]:
-    """Returns the uploads after the markers that Swift's own S3 API created. Their parts are listed too, and
-    skipped."""
-    container = swift_upload_container(call.bucket)
-    if not call.info(call.account, container).exists:
-        return []
-    after = (key_marker, upload_marker or _AFTER_IDS) if key_marker else ("", "")
-    marker = key_marker
-    uploads: list[OpenUpload] = []
-    while True:
-        query = f"format=json&prefix={quoted(prefix)}&marker={quoted(marker)}"
-        rows = rows_of(call, call.subrequest("GET", bucket=container, query=query))
-        for row in rows:
-            found = parse_swift_upload(row["name"])
-            if found is not None and found > after:
-                uploads.append(OpenUpload(*found, row["last_modified"]))
-        if not rows:
-            return sorted(uploads)
-        marker = rows[-1]["name"]
-        part = _SWIFTS_PART(marker)
-        if part is not None:
-            marker = part[1] + _AFTER_NUMBERS
 
 
 def kind_elements(kind: ChecksumKind | None) -> list[tuple[str, Content]]:

@@ -17,7 +17,8 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import IteratorInput, SubResponse
 from objstore.object_layer.service import ObjectService
-from objstore.object_layer.uploads import StoredUpload, UploadedPart
+from objstore.object_layer.upload_parts import UploadedPart
+from objstore.object_layer.uploads import StoredUpload
 from objstore.s3 import encryption
 from objstore.s3.auth.payload import Payload
 from objstore.s3.call import S3Call

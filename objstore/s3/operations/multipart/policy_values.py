@@ -26,7 +26,7 @@ from objstore.s3.operations.multipart.upload import opened, requested_upload
 from objstore.s3.protocol.errors import S3Error
 
 STORED = "x-object-sysmeta-objstore-upload-conditions"
-"""A header of the upload's record and of its completion_record(): condition values and the uploader, as a query."""
+"""A header of the upload's record and of its object: condition values and the uploader, as a query."""
 RESUME_TAG = "objstore.s3.resume_tag"
 """The environ key of the tag that stands for an uploader who has a token (s3/token_uploads.py)."""
 _UPLOADER = "uploader"
@@ -59,8 +59,9 @@ def continued_id(call: S3Call) -> str:
     if access_of(call, call.bucket_info).policy is not None or caller_has_policies(call.environ):
         # The client's own permission is checked by the first request after this one.
         with opened(call, upload, is_authorized=True) as stored:
-            # A client repeats a completion whose response it has missed.
-            record = stored.open_record() or {STORED: (stored.completion_record() or {}).get(STORED, "")}
+            if not (record := stored.open_record()):  # A client repeats a completion whose response it has missed.
+                completed = stored.completed_object()
+                record = {} if completed is None else {STORED: completed.headers.get(STORED, "")}
         amend(call.environ, _values(record))
     return upload
 

@@ -9,14 +9,11 @@ from urllib.parse import quote, unquote
 from objstore.core.row_etag import split
 from objstore.core.uploads import UPLOAD_ID, is_adopted_id
 from objstore.http.s3_documents import Content
-from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.subrequest import SubResponse, call_with_errors
 from objstore.object_access.errors import OperationRefused
 from objstore.object_layer.service import uploads_through
 from objstore.object_layer.uploads import StoredUpload, UploadContainer
 from objstore.s3.call import S3Call
-from objstore.s3.operations.listings import LISTING_BYTES_MAX
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.protocol.errors import S3Error
 
@@ -93,14 +90,3 @@ class UploadAccounts(NamedTuple):
 def kind_of(headers: Mapping[str, str]) -> ChecksumKind | None:
     """Returns the checksum kind in the headers of an upload's record."""
     return ChecksumKind.load(headers.get(KIND, ""))
-
-
-def rows_of(call: S3Call, answer: SubResponse) -> list[Row]:
-    """Returns the rows of a listing response. A missing container has none. Raises S3Error."""
-    if answer.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
-        answer.discard()
-        return []
-    if not answer.is_success:
-        raise call.failure(answer)
-    found: list[Row] = call.json(answer, LISTING_BYTES_MAX)
-    return found
