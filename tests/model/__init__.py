@@ -3,8 +3,6 @@
     python -m tests.model --seeds 1..200                     in the simulator
     python -m tests.model --seeds 17 --log                   one seed, with its steps; --trace adds all messages
     python -m tests.model --seeds 1..50 --only trash pair    only some features
-    python -m tests.model --seeds 1..50 --native 1           only the second site has the native format of versions
-    python -m tests.model --seeds 1..50 --native             neither has it, and some seeds use the engine `files`
     python -m tests.model --seeds 3 --processes              on the clusters that `objstore up` creates
     python -m tests.model --replay FILE                      a program that shrinking has printed
 

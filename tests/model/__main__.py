@@ -21,7 +21,7 @@ if "--processes" not in sys.argv:
 
 from tests.model.generator import FEATURES, LINKS, generate
 from tests.model.outcome import Outcome
-from tests.model.program import SITES, Program
+from tests.model.program import Program
 from tests.model.shrink import shrink
 from tests.support.seed_lists import parse_seeds
 
@@ -31,7 +31,7 @@ def main() -> int:
     run = _runner(arguments)
     programs = ((str(path), Program.parse(path.read_text())) for path in arguments.replay)
     if not arguments.replay:
-        draw = partial(generate, has_calendar=not arguments.processes, only=arguments.only, native=arguments.native)
+        draw = partial(generate, has_calendar=not arguments.processes, only=arguments.only)
         programs = ((f"seed {each}", draw(each)) for each in arguments.seeds)
     failed, passed, totals = [], 0, Counter()
     for name, program in programs:
@@ -78,8 +78,6 @@ def _parser() -> argparse.ArgumentParser:
     add("--seeds", type=parse_seeds, default=range(1, 21), metavar="A..B", help="a range, or a list such as 3,7..9")
     names = [*FEATURES, *filter(None, LINKS)]
     add("--only", nargs="+", default=[], choices=names, metavar="NAME", help=f"draw only from: {', '.join(names)}")
-    native = "the sites with the native format of versions; without a site, both have Swift's (default: 0 1)"
-    add("--native", type=int, nargs="*", default=SITES, choices=SITES, metavar="SITE", help=native)
     add("--replay", type=Path, nargs="+", default=[], metavar="FILE", help="run these programs instead")
     add("--processes", action="store_true", help="use the clusters of `objstore up` instead of the simulator")
     add("--shrink", type=int, default=200, metavar="N", help="the most runs that shrink a failure; 0 for none")

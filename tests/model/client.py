@@ -70,9 +70,6 @@ class Client:
             raise Failed(response)
         return response
 
-    def convert(self, at: Place, wanted: str) -> dict:
-        return json.loads(self.send(at._replace(api=SWIFT, key=""), "POST", {"convert-versions": wanted}).body)
-
     def _token(self, site: int) -> str:
         hour = site, int(self._driver.now_s() // 3600)
         if hour not in self._tokens:

@@ -1,6 +1,6 @@
 """Compares the facts that the model expects with those of a response."""
 
-from tests.model.spec.values import ANY_ID, NULL, Id
+from tests.model.spec.values import NULL, Id
 
 
 class Ids:
@@ -19,8 +19,6 @@ class Ids:
 
     def accepts(self, site: int, label: Id, shown: object) -> bool:
         """A label gets the first id that is shown for it. Both sites must show the same one."""
-        if label == ANY_ID:
-            return isinstance(shown, str)
         if not isinstance(shown, str) or shown == NULL:
             return False
         is_same = label.is_local or self._ids.get((1 - site, label), shown) == shown

@@ -9,7 +9,7 @@ import random
 from collections.abc import Callable, Collection
 from itertools import count
 
-from tests.model.program import SITES, Program, Step, step
+from tests.model.program import Program, Step, step
 from tests.model.runner import BUCKETS, RETENTION_DAYS_MAX
 from tests.model.spec.store import GONE
 from tests.model.spec.values import COMPLIANCE, GOVERNANCE, SWIFT
@@ -28,21 +28,11 @@ _STEPS = (12, 20, 30, 45)
 _WEIGHTS = (0.3, 1, 1, 3)
 
 
-def generate(
-    seed: int, *, has_calendar: bool = True, only: Collection[str] = (), native: Collection[int] = SITES
-) -> Program:
+def generate(seed: int, *, has_calendar: bool = True, only: Collection[str] = ()) -> Program:
     """has_calendar: The driver controls time. Without it, clocks are right, and no retention is in compliance mode.
     only: If given, the seed draws from these FEATURES and LINKS, and has more of them the fewer they are.
-    native: The sites, 0 and 1, whose buckets keep versions in the native format. Without any, the seed also
-    draws the engine.
     """
-    generator = _Generator(seed, has_calendar, only)
-    setup, steps = generator.program()
-    setup["native"] = tuple(native)
-    if not native:
-        return Program(setup, steps)
-    del setup["engine"]
-    return Program(setup, generator.with_conversions(steps))
+    return _Generator(seed, has_calendar, only).program()
 
 
 class _Generator:
@@ -67,8 +57,8 @@ class _Generator:
 
     def program(self) -> Program:
         chance = self._chance
-        setup = {"seed": self._seed, "engine": chance.choice(("packed", "packed", "files"))}
-        setup |= self._some(0.2, encrypts=True)
+        chance.randrange(3)  # Without this draw, the seeds that tests have selected would give other programs.
+        setup = {"seed": self._seed} | self._some(0.2, encrypts=True)
         # Most faults lie above the replicas, and one node finds them in a third of the time.
         is_small = not self._has("grow|lose_drive|kill") and (chance.random() < 0.9 or self._is_small_pair)
         setup |= {"small": True} if is_small else self._some(0.25, erasure=True)
@@ -350,16 +340,6 @@ class _Generator:
 
     def _fail_over(self) -> list[Step]:
         return [step("fail_over")]
-
-    def with_conversions(self, steps: list[Step]) -> list[Step]:
-        """Inserts conversions between the formats. They have their own random numbers, so other steps stay the same."""
-        chance, steps = random.Random(f"conversions {self._seed}"), list(steps)
-        for _ in range(chance.choice((0, 1, 2, 4))):
-            at = {"bucket": name} if (name := chance.choice(self._buckets)) != BUCKETS[0] else {}
-            at |= {"windows": chance.choice((1, 2))} if chance.random() < 0.4 else {}
-            at |= {"there": True} if self._link and chance.random() < 0.4 else {}
-            steps.insert(chance.randint(len(steps) // 3, len(steps)), step("convert", **at))
-        return steps
 
     def _change(self) -> list[Step]:
         names = [name for name in ("split", "move", "grow", "lose_drive", "kill", "skew") if name in self._on]

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
@@ -21,10 +21,9 @@ from objstore.admin.users.owner import OWNER, set_owner_key
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from tests.model.driver import ACCOUNT, POLICIES, Hold, Response
 from tests.model.outcome import Outcome, play
-from tests.model.program import SITES, Program, stored_formats
+from tests.model.program import Program
 from tests.model.runner import BUCKETS
 from tests.model.spec.store import PART_BYTES_MIN
-from tests.sim.new_cluster import ENGINE
 from tests.support import sites
 from tests.support.cluster import Cluster, until
 from tests.support.cluster_pair import KEYS
@@ -55,11 +54,9 @@ class RealClusters:
     keys = KEYS
 
     def __init__(
-        self, root: Path, stack: ExitStack, *, engine: str = ENGINE, erasure: bool = False, encrypts: bool = False,
-        small: bool = False, native: Collection[int] = SITES,
-    ) -> None:  # fmt: skip
-        self._formats = stored_formats(engine, native)
-        self._root, self._stack, self._engine, self._erasure, self._encrypts = root, stack, engine, erasure, encrypts
+        self, root: Path, stack: ExitStack, *, erasure: bool = False, encrypts: bool = False, small: bool = False
+    ) -> None:
+        self._root, self._stack, self._erasure, self._encrypts = root, stack, erasure, encrypts
         self._replicas = 1 if small else 3
         self._clusters: list[Cluster] = []
         self._frozen: list[int] = []
@@ -73,9 +70,8 @@ class RealClusters:
             root = self._root / str(len(self._clusters))
             options = {"part_power": 4, "reads_drives": True, "combines_daemons": True, "replicas": self._replicas}
             options["nodes"] = 1 if self._replicas == 1 else 4 + erasure
-            cluster = Cluster(root, policies=policies, engine=self._engine, **options).init()
+            cluster = Cluster(root, policies=policies, **options).init()
             set_owner_key(cluster.directory, KeyPair.chosen(KEYS[0], OWNER, KEYS[1]), "test")
-            cluster.configure_cluster("objstore", "stored_format", self._formats[len(self._clusters)])
             cluster.configure_cluster("storage-policy:1", "storage_classes", "COLD")
             cluster.configure("filter:s3api", "min_segment_size", PART_BYTES_MIN)
             cluster.configure("filter:encryption", "encrypt", "all" if self._encrypts else "requested")

@@ -3,15 +3,10 @@
 setup(small=True, seed=7)
 create_bucket()
 put(key='a', data=1, api='swift')
-
-Without `engine` and `native` in its setup, a program runs on clusters with the settings of a new one.
 """
 
 import ast
-from collections.abc import Collection
 from typing import Any, NamedTuple
-
-from tests.sim.new_cluster import ENGINE, SWIFT_FORMAT, stored_format_of
 
 SITES = (0, 1)
 
@@ -37,19 +32,9 @@ def step(name: str, /, **arguments: Any) -> Step:
     return Step(name, arguments)
 
 
-def stored_formats(engine: str = ENGINE, native: Collection[int] = SITES, **_: object) -> list[int]:
-    """Returns the stored format of each site of a setup. Those in `native` have a new cluster's for this engine."""
-    return [stored_format_of(engine) if site in native else SWIFT_FORMAT for site in SITES]
-
-
 class Program(NamedTuple):
     setup: dict[str, Any]
     steps: list[Step]
-
-    @property
-    def native_sites(self) -> list[int]:
-        """The sites whose new buckets keep their versions in the native format."""
-        return [site for site, each in enumerate(stored_formats(**self.setup)) if each > SWIFT_FORMAT]
 
     def __str__(self) -> str:
         return "".join(f"{each}\n" for each in (Step("setup", self.setup), *self.steps))

@@ -16,7 +16,7 @@ from tests.model.facts import Ids, difference
 from tests.model.program import HELD, Program, Step, step
 from tests.model.spec.replication import may_return
 from tests.model.spec.store import Place, Store
-from tests.model.spec.values import ANY_ID, COMPLIANCE, ENABLED, S3, SWIFT, Id, Refused, Unspecified
+from tests.model.spec.values import COMPLIANCE, ENABLED, S3, SWIFT, Id, Refused, Unspecified
 
 BUCKETS = ("one", "two")
 RETENTION_DAYS_MAX = 5
@@ -41,10 +41,6 @@ class Mismatch(Exception):
         self.kind = kind
 
 
-_AFTER_CONVERSIONS = ("pass_days", "delete_bucket", "move")
-"""The steps that would wait for an unfinished conversion."""
-
-
 class Runner:
     """counts: The steps that have run and succeeded, by name, and the totals `refused` and `skipped`.
     log: A line for each step.
@@ -61,7 +57,6 @@ class Runner:
         self._last_writer = 0
 
     def play(self, program: Program) -> None:
-        self.model.native_sites = program.native_sites
         for each in program.steps:
             self.run(each)
         self.log.append("# the end")
@@ -70,7 +65,6 @@ class Runner:
             for there in (False, True)[: 1 + bool(self.model.sites[1 - self.model.active] or self.model.is_paired)]:
                 self.run(step("audit", there=there))
             if not is_last:
-                self._finish_conversions()
                 self._delete_everything()
         if problems := self.driver.problems():
             raise Mismatch(problems[0].partition(":")[0], "\n".join(problems))
@@ -78,8 +72,6 @@ class Runner:
     def run(self, next_step: Step) -> None:
         name, at = next_step.name, self._place(next_step)
         arguments = {name: value for name, value in next_step.arguments.items() if name not in (*_PLACE, *HELD)}
-        if name in _AFTER_CONVERSIONS:
-            self._finish_conversions()
         if name in CHANGES:
             self.log.append(str(next_step))
             getattr(self.driver, name)(at.site, **arguments)
@@ -159,8 +151,6 @@ class Runner:
         if sent.get("version") is not None:
             origin = at._replace(bucket=sent["source"][0], key=sent["source"][1]) if name == "copy" else at
             version = model.version(origin, sent["version"]).id(at.api)
-            if version == ANY_ID:
-                raise Unspecified
             if isinstance(version, Id) and self.ids.get(at.site, version) is None:
                 self._at(origin, "list_versions", api=at.api)
             sent["version"] = self.ids.get(at.site, version) if isinstance(version, Id) else version
@@ -323,44 +313,11 @@ class Runner:
             self.driver.move(at.site, start)
 
     def _may_resend(self, at: Place) -> bool:
-        """A move or a conversion sends every version again, like a comparison, which the model does not have."""
+        """A move sends every version again, like a comparison, which the model does not have."""
         if (at.site, at.bucket) not in self.model.flows:
             return False
         source, target = (self.model.sites[site][at.bucket] for site in (at.site, 1 - at.site))
         return may_return(source, target, self.model.now)
-
-    def _do_convert(self, at: Place, windows: int = 1000) -> None:
-        """Continues the bucket's conversion, or begins one to the other format."""
-        bucket = self.model.sites[at.site].get(at.bucket)
-        if bucket is None or not bucket.versioning or at.site not in self.model.native_sites:
-            return
-        is_to_native, done = bucket.conversion or (True, None)
-        if done is None and self._may_resend(at):
-            return
-        is_to_native ^= done is None
-        self._outwait_clocks()
-        for _ in range(windows):
-            try:
-                report = self.client.convert(at, "native" if is_to_native else "swift")
-            except Failed as error:
-                if "being moved" in error.facts["text"]:
-                    return
-                raise Mismatch("convert", str(error.facts)) from None
-            bucket.conversion = is_to_native, report["converted_until"]
-            if not report["converting_to"]:
-                self.counts["converted"] += 1
-                break
-        else:
-            if bucket.conversion[1] is None:  # Only the last request is missing.
-                self.client.convert(at, "native" if is_to_native else "swift")
-        self.model.tick()
-        self._outwait_clocks()
-
-    def _finish_conversions(self) -> None:
-        for site, buckets in enumerate(self.model.sites):
-            for name, bucket in buckets.items():
-                if bucket.conversion and bucket.conversion[1] is not None:
-                    self._do_convert(Place(site, SWIFT, name, ""))
 
     def _do_audit(self, at: Place) -> None:
         """Reads everything that a site has."""

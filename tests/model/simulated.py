@@ -1,7 +1,7 @@
 """The driver for the simulator (tests/sim). Import it only after tests.sim.host.install()."""
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -17,17 +17,14 @@ from objstore.container.passes.copier import daemon as copier
 from objstore.container.passes.copier import flow
 from objstore.core.policy import ErasureScheme
 from objstore.http.client.dial import Route
-from objstore.object_layer.conversion import steps as conversion_steps
 from objstore.proxy.app import ProxyApp
 from tests.model import simulated_pair
 from tests.model.driver import DAY_S, Hold, Response
-from tests.model.program import SITES, stored_formats
 from tests.model.simulated_cluster import KEYS, PORT, SimCluster
 from tests.model.simulated_pair import SimDirectory
 from tests.sim import host
 from tests.sim import world as simulated_world
 from tests.sim.host import EPOCH_S, HOST, Process, current_process
-from tests.sim.new_cluster import ENGINE
 from tests.sim.nodes import COPIER, MOVER, SERVER_SETTINGS, Node
 from tests.sim.world import SEGMENT_BYTES, World
 from tests.support.storage_nodes import ProxyClient
@@ -47,11 +44,10 @@ class SimulatedClusters:
     keys = KEYS
 
     def __init__(
-        self, root: Path, errors: list[str], *, engine: str = ENGINE, erasure: bool = False, encrypts: bool = False,
-        eager: bool = False, small: bool = False, native: Collection[int] = SITES,
+        self, root: Path, errors: list[str], *, erasure: bool = False, encrypts: bool = False, eager: bool = False,
+        small: bool = False,
     ) -> None:  # fmt: skip
-        self._formats = stored_formats(engine, native)
-        self._world = partial(World, root, 2, (0.0,), engine, is_small=small)
+        self._world = partial(World, root, 2, (0.0,), is_small=small)
         self._scheme, self._encrypts, self._is_eager, self._errors = (
             SCHEME if erasure else None,
             encrypts,
@@ -65,7 +61,6 @@ class SimulatedClusters:
         self._held: tuple[Process, list[int], Callable[[], None]] | None = None
         self._depth = 0
         simulated_world.PART_POWER = 2  # The daemons and the check work on each partition.
-        conversion_steps.WINDOW_VERSIONS = 1
         host.SECONDS_AT_MOST = 1000 * DAY_S
         SERVER_SETTINGS["container"]["report_interval"] = "30"
         copier.ReplicaPlaces.signature = lambda *_: None  # It is made of real modification times.
@@ -76,7 +71,7 @@ class SimulatedClusters:
     def _cluster(self, site: int) -> SimCluster:
         while len(self.clusters) <= site:
             first = self.clusters[0].world if self.clusters else None
-            world = self._world(None if first else self._scheme, first, stored_format=self._formats[len(self.clusters)])
+            world = self._world(None if first else self._scheme, first)
             Route.dial = lambda route, *address, network=world.network: network.dial(*address)
 
             def directory(etc: Path, world: World = world) -> SimDirectory:

@@ -7,7 +7,6 @@ import ast
 import re
 import subprocess
 import sys
-from itertools import cycle
 from pathlib import Path
 
 import pytest
@@ -21,7 +20,6 @@ PATIENCE_S = 1800
 SEEDS = "3,23,63,93,130,172,185,207,208,221,278,813"
 """Together they have every feature."""
 MORE_SEEDS = [f"{first}..{first + 19}" for first in range(1, 201, 20)]
-SWIFT_SEEDS = "3,23"
 PROCESS_SEEDS = (14,)
 FOUND_BY = {
     "slow write dropped": ("slow versions one-way", "55,83,105"),
@@ -30,7 +28,7 @@ FOUND_BY = {
     "tagged null version stays": ("tags trash pair", "98,74,65"),
     "restored replica stays a replica": ("restore two-way", "4..20"),
 }
-"""For each mutation, the features and the seeds with which the generator finds it. They run in Swift's format."""
+"""For each mutation, the features and the seeds with which the generator finds it."""
 
 
 def run(*arguments):
@@ -69,7 +67,7 @@ def test_a_few_seeds_that_have_every_operation_and_every_invisible_change_pass()
 
     helpers = {"tick", "bucket", "version", "upload", "snapshot", "is_replicated"}
     operations = {name for name in vars(Store) if not name.startswith("_")} - helpers
-    others = {"slow", "overlap", "cut", "moved", "refused", "two-way", "container-sharder splits", "converted"}
+    others = {"slow", "overlap", "cut", "moved", "refused", "two-way", "container-sharder splits"}
     assert not {*operations, *CHANGES, *others} - set(re.findall(r"^count (.+): \d+$", output, re.MULTILINE))
 
 
@@ -77,16 +75,6 @@ def test_a_few_seeds_that_have_every_operation_and_every_invisible_change_pass()
 @pytest.mark.parametrize("seeds", MORE_SEEDS)
 def test_more_seeds_pass(seeds):
     records.count("seeds", passed_count(passes("--seeds", seeds, "--shrink", 0)))
-
-
-def test_a_few_seeds_pass_in_swifts_format():
-    records.count("seeds", passed_count(passes("--native", "--seeds", SWIFT_SEEDS, "--shrink", 0)))
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(("seeds", "sites"), [*zip(MORE_SEEDS, cycle([(), (), (0,), (1,)]))])
-def test_more_seeds_pass_with_sites_in_swifts_format(seeds, sites):
-    records.count("seeds", passed_count(passes("--native", *sites, "--seeds", seeds, "--shrink", 0)))
 
 
 @pytest.mark.long
@@ -106,19 +94,10 @@ def test_the_programs_that_have_found_faults_pass():
 
 
 @pytest.mark.long
-def test_the_programs_that_have_found_faults_in_swifts_format_pass_on_new_clusters(tmp_path):
-    for path in PROGRAMS.iterdir():
-        if "native=()" in (text := path.read_text()):
-            (tmp_path / path.name).write_text(text.replace("native=()", "native=(0, 1)"))
-    paths = sorted(tmp_path.iterdir())
-    assert passed_count(passes("--replay", *paths, "--shrink", 0)) == len(paths)
-
-
-@pytest.mark.long
 @pytest.mark.parametrize("mutation", FOUND_BY)
 def test_the_generator_finds_a_fault_again_when_its_fix_is_reverted(mutation):
     features, seeds = FOUND_BY[mutation]
-    options = "--native", "--only", *features.split(), "--shrink", 0
+    options = "--only", *features.split(), "--shrink", 0
     code, output = run("--mutation", mutation, "--seeds", seeds, "--failures", 1, *options)
     failed = re.search(r"^seed (\d+): FAILED, (?!crash)", output, re.MULTILINE)
     assert code == 1 and failed, output[-5000:]

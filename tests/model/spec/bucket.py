@@ -36,14 +36,15 @@ class Removal(NamedTuple):
 class Key:
     """versions: Oldest first.
     current: The version that a read returns, which is never a marker.
-    restored: When the Swift API made an old version current without adding one.
+    restored: When the Swift API made an old version current without adding one, which only a link can.
+    has_links: As in Store.
     """
 
     versions: list[Version] = field(default_factory=list)
     current: Version | None = None
     restored: Moment | None = None
     removed: list[Removal] = field(default_factory=list)
-    is_native: bool = False
+    has_links: bool = False
 
     @property
     def null(self) -> Version | None:
@@ -52,11 +53,9 @@ class Key:
     def latest(self, api: str) -> Version | None:
         """Without a current version, S3 prefers the newest delete marker. Swift needs that to be the newest of all."""
         markers = [
-            each
-            for each in (self.versions if api == S3 and not self.is_native else self.versions[-1:])
-            if each.is_marker
+            each for each in (self.versions if api == S3 and self.has_links else self.versions[-1:]) if each.is_marker
         ]
-        return self.current or next(reversed(markers or self.versions * (api == S3 and not self.is_native)), None)
+        return self.current or next(reversed(markers or self.versions * (api == S3 and self.has_links)), None)
 
     @property
     def shows_newest(self) -> bool:
@@ -89,7 +88,6 @@ class Key:
 class Bucket:
     """versioning: ENABLED, SUSPENDED, or "" if it has never been set.
     default_retention: The mode and the days.
-    conversion: Whether its last conversion leads to the native format, and the last converted key unless it has ended.
     snapshots: For each name, the label of each key's version.
     """
 
@@ -97,8 +95,7 @@ class Bucket:
     versioning: str = ""
     has_lock: bool = False
     is_replicated: bool = False
-    is_native: bool = False
-    conversion: tuple[bool, str | None] | None = None
+    has_links: bool = False
     default_retention: tuple[str, int] | None = None
     quota_bytes: int | None = None
     quota_count: int | None = None
@@ -109,40 +106,28 @@ class Bucket:
     snapshots: dict[str, dict[str, str]] = field(default_factory=dict)
 
     def key(self, name: str) -> Key:
-        return self.keys.setdefault(name, Key(is_native=self._is_native(name)))
+        return self.keys.setdefault(name, Key(has_links=self.has_links))
 
-    def set_format(self, *, is_native: bool) -> None:
-        """Gives each key its format, which is the site's unless the bucket has been converted."""
-        self.is_native = is_native
-        for name, key in self.keys.items():
-            was_native, key.is_native = key.is_native, self._is_native(name)
-            current = key.current
-            if key.is_native and current and current is not key.versions[-1]:
-                key.current = self.restored_copy(current, f"{current.label} at {key.restored.tick}", key.restored)
-                key.versions.append(key.current)
-            if key.is_native and not was_native and key.null and not key.null.is_plain:
-                key.null.was_linked = True
-            # In the native format, the null version has the id null in the Swift API whenever it is current.
-            for version in key.versions if key.is_native else ():
-                version.is_plain, version.may_be_plain, key.restored = (
-                    version.is_null and version is key.current,
-                    False,
-                    None,
-                )
-            if key.is_native and key.null:
+    def set_format(self, *, has_links: bool) -> None:
+        """Converts the keys that have links if the store no longer has any, and gives the null versions their ids."""
+        self.has_links = has_links
+        for key in () if has_links else self.keys.values():
+            if key.has_links:
+                self._upgrade(key)
+            # The null version has the id null in the Swift API whenever it is current.
+            for version in key.versions:
+                version.is_plain = version.is_null and version is key.current
+            if key.null:
                 key.null.posted = NEVER  # Its position is the time of its PUT.
-            if was_native and not key.is_native and current and current.is_null:
-                is_locked = current.hold or current.retention or {"hold", "retention"} & current.changed.keys()
-                current.is_plain = not (current.was_linked or is_locked)
-                current.may_be_plain = current.is_replica
-            for version in key.versions if was_native != key.is_native else ():
-                version.shares_body = False
 
-    def _is_native(self, name: str) -> bool:
-        if self.conversion is None:
-            return self.is_native
-        is_to_native, done = self.conversion
-        return is_to_native == (done is None or name <= done)
+    def _upgrade(self, key: Key) -> None:
+        current = key.current
+        if current and current is not key.versions[-1]:
+            key.current = self.restored_copy(current, f"{current.label} at {key.restored.tick}", key.restored)
+            key.versions.append(key.current)
+        key.has_links, key.restored = False, None
+        for version in key.versions:
+            version.shares_body = False
 
     def all_versions(self) -> Iterator[tuple[str, Version]]:
         return ((name, each) for name, key in sorted(self.keys.items()) for each in key.versions)
@@ -160,7 +145,7 @@ class Bucket:
         key = self.key(name)
         self.unlink(key, api, version.written)
         if self.versioning != ENABLED and not (version.is_marker and api == SWIFT):
-            if key.is_native and api == SWIFT and key.null and not (key.null.is_plain or key.null.is_marker):
+            if not key.has_links and api == SWIFT and key.null and not (key.null.is_plain or key.null.is_marker):
                 key.null.is_null = False  # It keeps the id under which the Swift API has listed it.
             if key.null:
                 key.remove(key.null, version.written, is_expiry=is_expiry)
@@ -182,9 +167,7 @@ class Bucket:
             key.versions.append(copy)
         elif current and current.is_plain and self.versioning == ENABLED:
             current.is_plain, current.archived = False, now
-            current.is_null = api != SWIFT or key.is_native or bool(self.snapshots) or self.is_replicated
-        if current:
-            current.may_be_plain = False
+            current.is_null = api != SWIFT or not key.has_links or bool(self.snapshots) or self.is_replicated
         key.current = key.restored = None
 
     def restored_copy(self, source: Version, label: str, written: Moment) -> Version:

@@ -102,11 +102,7 @@ def follow(active: dict[str, Bucket], standby: dict[str, Bucket]) -> None:
     for name, bucket in active.items():
         own = before[name] if name in before and before[name].created == bucket.created else Bucket()
         known = {each.label: each for _, each in own.all_versions()}
-        standby[name] = replace(
-            deepcopy(bucket), snapshots=own.snapshots, uploads=own.uploads, conversion=own.conversion
-        )
+        standby[name] = replace(deepcopy(bucket), snapshots=own.snapshots, uploads=own.uploads)
         for _, version in standby[name].all_versions():
             version.storage_class = known.get(version.label, version).storage_class
             version.restores = known[version.label].restores if version.label in known else None  # It is not sent.
-        for version in standby[name].current_objects().values():
-            version.may_be_plain = version.is_null and bool(bucket.versioning)

@@ -5,7 +5,6 @@ exists, so that a step keeps a meaning when others are removed from its program.
 """
 
 import math
-from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 from hashlib import md5
@@ -53,7 +52,7 @@ class Store:
     flows: The replication rules, by the site and the name of their bucket.
     active: The site that accepts writes if the sites are paired.
     marks: The moments that reads and restores can name.
-    native_sites: The sites whose new buckets keep versions in the native format.
+    has_links: An earlier release keeps the versions as links. tests/promises sets it until it upgrades the store.
     """
 
     def __init__(self) -> None:
@@ -63,14 +62,14 @@ class Store:
         self.is_paired = False
         self.active = 0
         self.marks: list[Moment] = []
-        self.native_sites: Collection[int] = ()
+        self.has_links = False
 
     def tick(self) -> None:
         self.now = Moment(self.now.day, self.now.tick + 1)
         for site, buckets in enumerate(self.sites):
             for name, bucket in buckets.items():
                 bucket.is_replicated = self.is_replicated(Place(site, S3, name, ""))
-                bucket.set_format(is_native=site in self.native_sites)
+                bucket.set_format(has_links=self.has_links)
 
     # Finding what a step refers to
 
@@ -297,8 +296,6 @@ class Store:
 
     def _unlink(self, at: Place, bucket: Bucket, key: Key) -> None:
         """Frees a name through the Swift API. A replicated bucket records that with a delete marker."""
-        if key.current.may_be_plain:
-            raise Unspecified
         if key.current.is_plain:
             key.remove(key.current, self.now)
         elif self.is_replicated(at):
@@ -466,7 +463,7 @@ class Store:
             raise Unspecified
         if bucket.versioning != ENABLED:
             raise Unspecified
-        if adds or key.is_native or self.is_replicated(at) or bucket.default_retention:
+        if adds or not key.has_links or self.is_replicated(at) or bucket.default_retention:
             self._add_again(at, named)
         else:
             _require_room(bucket, at.key, named.size)

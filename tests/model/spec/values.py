@@ -39,8 +39,6 @@ class Moment(NamedTuple):
 
 
 NEVER = Moment(-1, 0)
-ANY_ID = Id("any")
-"""Stands for an id or for null, whichever the store shows. No step refers to it."""
 
 
 class Retention(NamedTuple):
@@ -54,8 +52,6 @@ class Version:
 
     is_null: Its id in the S3 API is null.
     is_plain: It was written without versioning and has not been replaced, so its id in the Swift API is null too.
-    may_be_plain: It is a standby's null version, which is plain if it has arrived before the bucket's versioning.
-    was_linked: It is a null version that a conversion has taken from the hidden container, and would return there.
     changed: When each attribute that replication merges was last set.
     archived: When it ceased to be plain.
     posted: Its last change while it was plain.
@@ -74,8 +70,6 @@ class Version:
     hold: bool = False
     is_null: bool = False
     is_plain: bool = False
-    may_be_plain: bool = False
-    was_linked: bool = False
     is_replica: bool = False
     shares_body: bool = False
     is_expiry: bool = False
@@ -101,8 +95,6 @@ class Version:
         return f"{md5(b''.join(md5(each).digest() for each in parts)).hexdigest()}-{len(parts)}"
 
     def id(self, api: str) -> Id | str:
-        if self.may_be_plain and api == SWIFT:
-            return ANY_ID
         return NULL if self.is_plain or (self.is_null and api == S3) else Id(self.label, self.is_null)
 
     def is_retained(self, now: Moment) -> bool:
