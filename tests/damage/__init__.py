@@ -4,7 +4,7 @@
     python -m tests.damage --seeds 17 --layout 2+2 --trace --verbose    an exact repeat of one run
     python -m tests.damage --controls 1..3                              runs without damage, which must be clean
     python -m tests.damage --case older-version spreading-quota         the directed damage of cases.py
-    python -m tests.damage --seeds 1..50 --only 'database|pending'      only some kinds of file
+    python -m tests.damage --seeds 1..50 --only 'database|journal'      only some kinds of file
 
 The cluster is a directory that `objstore init` has created, and runs in the simulator (cluster.py). store.py fills it
 once for each layout, and each seed works on a copy (trial.py):

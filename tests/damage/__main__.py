@@ -57,9 +57,7 @@ def _run_all(arguments: argparse.Namespace) -> Iterator[_Run]:
             }
         if trials:
             with tempfile.TemporaryDirectory(dir=directory_for_tests(), prefix="damage-") as place:
-                built = simulation.build(
-                    layout._replace(stored_format=arguments.stored_format), arguments.buckets, Path(place)
-                )
+                built = simulation.build(layout, arguments.buckets, Path(place))
                 outcomes = simulation.run_trials(built, trials.values(), arguments.jobs, traces=arguments.trace)
                 yield from ((layout.name, *each) for each in zip(trials, outcomes, strict=True))
 
@@ -127,7 +125,6 @@ def _parser() -> argparse.ArgumentParser:
     add("--only", default="", metavar="PATTERN", help="damage only the kinds of file whose names match")
     add("--harm", type=Harm, choices=list(Harm), help="inflict only this kind of damage")
     add("--buckets", nargs="+", default=BUCKETS, choices=BUCKETS, metavar="NAME", help="build only these buckets")
-    add("--stored-format", type=int, choices=[5], help="build the store without the checksums of format 6")
     add("--jobs", type=int, default=1, metavar="N", help="run so many seeds at once")
     add("--verbose", action="store_true", help="show every violation, and not only the first of each class")
     add("--trace", action="store_true", help="show the requests, the passes and the logs")

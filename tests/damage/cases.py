@@ -64,7 +64,7 @@ CASES = {
         early_reads=EarlyReads.AFTER_AUDITS,
     ),
     "lost-bucket": _lost("plain"),
-    "lost-snapshots": _lost("hidden"),
+    "lost-snapshots": _lost("native"),
     "recreated-bucket": _lost("locked", creates_again=True),
     "recreated-parts": _lost("native", creates_again=True),
     "damaged-manifest": Case("single", "volume", "object body", "/plain/plain-joined "),

@@ -70,7 +70,6 @@ KINDS = (
     # Databases
     FileKind("container database", _DRIVE + "containers/" + _DATABASE, Scope.DATABASE, 60, structures.of_database),
     FileKind("account database", _DRIVE + "accounts/" + _DATABASE, Scope.DATABASE, 20, structures.of_database),
-    FileKind("pending file", _EITHER + _DATABASE + r"\.pending", Scope.DATABASE, 10, structures.of_pending_file),
     FileKind("row journal", _DRIVE + r"row_journal/\w+\.v1", Scope.TWO_COPIES, 15, structures.of_row_journal),
     FileKind("journal witness", _DRIVE + r"(row_journal/\w+\.used|settings/\w+/journal)", Scope.NOTHING, 1),
     FileKind("copy of settings", _DRIVE + r"settings/(accounts|containers)/[0-9a-f]{32}", Scope.NOTHING, 6),

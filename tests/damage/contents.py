@@ -14,7 +14,6 @@ from zlib import crc32
 
 from objstore.core import pickles
 from objstore.db.location import Location
-from objstore.db.pending import records as pending
 from objstore.db.pending.codec import items_of
 from objstore.db.pending.journal import RowJournal
 from objstore.runtime.checksum import crc32c
@@ -204,8 +203,7 @@ def _database(path: Path) -> DatabaseContents:
                 connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)] and totals[0] == totals[1]
             )
     location = Location(str(path.parents[4]), path.parents[3].name, path.parents[2].name, path.parent.name)
-    unmerged = pending.read(location.pending_path)
-    unmerged += RowJournal(location.device_path, location.datadir).read_unrepaired(location)
+    unmerged = RowJournal(location.device_path, location.datadir).read_unrepaired(location)
     for *_, items in pending_records(unmerged):
         if len(items) >= 6:
             rows.append((*items[:3], items[5]) if is_account else items[:6])

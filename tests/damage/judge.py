@@ -90,8 +90,6 @@ class Judge:
         self.replaced: set[str] = set()
         self.acknowledged: set[str] = set()
         self.unfreed_bytes = 0
-        self._half_written: set[str] = set()
-        """The keys whose failed write in Swift's format may have left a version that is listed, but not current."""
 
     # Writes
 
@@ -108,7 +106,6 @@ class Judge:
         self.expected.uploads |= {at.key: actual["upload"]} if "upload" in actual else {}
         self.replaced |= set() if not at.key or models[0].bucket(at).versioning else {at.key}
         self.acknowledged |= set() if is_in_doubt else {at.key}
-        self._half_written |= {at.key} if is_in_doubt and at.bucket == "hidden" else set()
         if (version := models[-1].bucket(at).key(at.key).current if at.key else None) is not None:
             self.expected.bodies.setdefault(at.key, set()).add(md5(version.body).hexdigest())
         is_plain = step.name == "put" and "condition" not in arguments
@@ -233,8 +230,6 @@ class Judge:
             self._report(Broken.WRONG_LISTING, request, "the keys are out of order")
         for key in sorted({*keys, *(each["key"] for one in wanted for each in one)} - self.expected.unjudged):
             own = [{"entries": [each for each in one if each["key"] == key]} for one in (entries, *wanted)]
-            if key in self._half_written and name == "list_versions":
-                own = [{"entries": [each | {"is_latest": None} for each in one["entries"]]} for one in own]
             if wrong := self._differs_from_all(own[1:], own[0]):
                 self._report(Broken.WRONG_LISTING, request, f"{key!r}: {wrong[1]}")
                 return

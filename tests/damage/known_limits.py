@@ -29,10 +29,6 @@ KNOWN_LIMITS = (
         "older copy in container database:", {Broken.WRONG_LISTING}, "of 'AUTH_admin/sharded'", "totals ",
     ),
     KnownLimit(
-        "A pending file that is too short looks like one whose last append was never acknowledged.",
-        "(truncation|missing file|older copy) in pending file:", {Broken.WRONG_LISTING, Broken.STATUS_OK},
-    ),
-    KnownLimit(
         "An older copy of a row journal looks like one that has had no further rows.",
         "older copy in row journal:", {Broken.WRONG_LISTING, Broken.STATUS_OK},
     ),

@@ -18,8 +18,6 @@ _OWNER = Signer(*KEYS)
 
 
 def problems_after_recovery(cluster: SimulatedDirectory, judge: Judge) -> Iterator[str]:
-    # A write in Swift's format that has failed halfway can leave a version that no model has.
-    judge.expected.unjudged |= {each.at.key for each in judge.failures if each.request.startswith(("put(", "delete("))}
     judge.expected.unjudged |= set(EXPIRING)  # The lifecycle rules act only now, and may have taken some steps.
     judge.violations, judge.failures = [], []
     accepted = _repair_and_accept(cluster)

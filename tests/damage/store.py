@@ -18,14 +18,14 @@ from tests.damage.judge import Expectations, Judge, Probe
 from tests.damage.layouts import Layout
 from tests.model.program import Program, Step
 from tests.model.spec.store import PART_BYTES_MIN, Place
-from tests.model.spec.values import S3, SWIFT, body_of
+from tests.model.spec.values import SWIFT, body_of
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
 
-BUCKETS = ("plain", "native", "hidden", "locked", "guarded", "trash", "sharded", "young")
+BUCKETS = ("plain", "native", "locked", "guarded", "trash", "sharded", "young")
 EXPIRING = ("plain-expired", "native-aged", "trash-purged")
 """The keys of which lifecycle rules remove something within the week."""
-PROTECTED = ("native", "hidden", "locked")
+PROTECTED = ("native", "locked")
 """The buckets in which a snapshot or a lock may have to read a version before it is replaced."""
 PROBED = {"guarded-public", "guarded-secret"}
 """A run must not overwrite these keys or those of FORBIDDEN, because the probes expect their first contents."""
@@ -59,12 +59,6 @@ begin_upload(bucket='native', key='native-joined', data=23)
 put_part(bucket='native', key='native-joined', upload=0, number=1, data=24, size=1200)
 complete(bucket='native', key='native-joined', upload=0)
 
-put(bucket='hidden', key='hidden-history', data=30)
-put(bucket='hidden', key='hidden-marked', data=31)
-begin_upload(bucket='hidden', key='hidden-joined', data=32)
-put_part(bucket='hidden', key='hidden-joined', upload=0, number=1, data=33, size=1200)
-complete(bucket='hidden', key='hidden-joined', upload=0)
-
 create_bucket(bucket='locked', lock=True)
 put(bucket='locked', key='locked-held', data=40)
 create_bucket(bucket='guarded')
@@ -83,10 +77,6 @@ create_snapshot(bucket='native', name='first')
 put(bucket='native', key='native-joined', data=25)
 put(bucket='native', key='native-aged', data=26)
 put(bucket='native', key='native-aged', data=27)
-create_snapshot(bucket='hidden', name='first')
-put(bucket='hidden', key='hidden-history', data=34)
-put(bucket='hidden', key='hidden-joined', data=35)
-delete(bucket='hidden', key='hidden-marked')
 hold_version(bucket='locked', key='locked-held', on=True)
 set_lock(bucket='locked', default=['COMPLIANCE', 30])
 put(bucket='locked', key='locked-retained', data=41)
@@ -103,7 +93,6 @@ delete(bucket='plain', key='plain-deleted')
 put(bucket='native', key='native-history', data=28)
 delete(bucket='native', key='native-marked')
 put(bucket='native', key='native-recent', data=29)
-put(bucket='hidden', key='hidden-history', data=36)
 put(bucket='sharded', key='sharded-14', data=99)
 create_bucket(bucket='young')
 put(bucket='young', key='young-first', data=90)
@@ -114,7 +103,6 @@ are not yet erased."""
 WARM_UP = Program.parse("""
 put(bucket='plain', key='plain-warm', data=100)
 put(bucket='native', key='native-warm', data=101)
-put(bucket='hidden', key='hidden-warm', data=102)
 put(bucket='sharded', key='sharded-warm', data=103)
 """).steps
 """The writes that precede damage to a running cluster."""
@@ -125,7 +113,6 @@ put(bucket='plain', key='plain-replaced', data=111, api='swift')
 complete(bucket='plain', key='plain-unfinished', upload=0)
 put(bucket='native', key='native-new', data=112, condition='absent')
 delete(bucket='native', key='native-recent')
-put(bucket='hidden', key='hidden-new', data=113)
 put(bucket='locked', key='locked-new', data=114)
 put(bucket='guarded', key='guarded-new', data=115)
 put(bucket='trash', key='trash-new', data=116)
@@ -142,7 +129,6 @@ put(bucket='guarded', key='guarded-excess', data=122, size=9000)
 delete_version(bucket='locked', key='locked-held', version=0)
 delete_version(bucket='locked', key='locked-retained', version=0, bypass=True)
 delete_version(bucket='native', key='native-joined', version=1)
-delete_version(bucket='hidden', key='hidden-history', version=2)
 """).steps
 """A condition, a quota, a lock or a snapshot must refuse each of these. Versions count from the newest."""
 
@@ -177,13 +163,8 @@ def build(
     buckets: Some of BUCKETS. The IAM identities come with the bucket `locked`.
     """
     cluster.create(layout)
-    _configure(files := Cluster(cluster.directory.root))
-    if layout.stored_format is not None:
-        files.configure_cluster("objstore", "stored_format", layout.stored_format)
+    _configure(Cluster(cluster.directory.root))
     judge = Judge(cluster, Expectations())
-    judge.expected.models[0].native_sites = (0,)
-    if "hidden" in buckets:
-        _create_in_swifts_format(cluster, judge)
     cluster.start()
     cluster.run_daemons(REPLICATORS)  # They record that the drives are in sync.
     large = (PACKED_BYTES_MAX + 2048) * (layout.fragments or (1,))[0]
@@ -238,19 +219,6 @@ def _play(judge: Judge, text: str, buckets: Collection[str]) -> None:
         if step.arguments["bucket"] in buckets:
             judge.write(step)
     assert not judge.violations and not judge.failures, (judge.violations, judge.failures)
-
-
-def _create_in_swifts_format(cluster: SimulatedDirectory, judge: Judge) -> None:
-    """Creates the bucket `hidden` before the upgrade to today's format, so that it keeps Swift's format of versions."""
-    files, at = Cluster(cluster.directory.root), Place(0, S3, "hidden", "")
-    today = cluster.directory.swift_conf.read_text()
-    files.configure_cluster("objstore", "stored_format", 4)
-    cluster.start()
-    _play(judge, "create_bucket(bucket='hidden')\nset_versioning(bucket='hidden', enabled=True)", [at.bucket])
-    judge.expected.models[0].bucket(at).conversion = False, None
-    cluster.wait(1.0)
-    cluster.stop()
-    cluster.directory.swift_conf.write_text(today)
 
 
 def _require(judge: Judge, probe: Probe, headers: dict[str, str] | None = None) -> bytes:

@@ -84,11 +84,6 @@ def of_volume(path: Path) -> Iterator[Region]:
         yield Region("prepared space", "", end, len(data))
 
 
-def of_pending_file(path: Path) -> Iterator[Region]:
-    for start, end, items in pending_records(path.read_bytes()):
-        yield Region("row", f"{items[0]} {items[1][:16]}", start, end)
-
-
 def of_row_journal(path: Path) -> Iterator[Region]:
     """The regions are those of the frames that are not yet superseded, in both copies, and of the space after them."""
     found, offset, regions = journal_file.parse(path.read_bytes()), 0, {}

@@ -61,13 +61,6 @@ def test_the_directed_cases_meet_only_one_known_limit():
 
 
 @pytest.mark.long
-def test_a_malformed_value_in_one_replica_is_repaired_without_page_checksums():
-    runs, _ = passes("--stored-format", 5, "--buckets", "guarded", "--case", "invalid-time")
-
-    assert list(runs.values()) == [set()]
-
-
-@pytest.mark.long
 def test_a_seed_is_the_same_run_again_whatever_ran_before_it():
     options = "--layout", "replicas", "--buckets", "plain", "--trace"
     both, alone = (passes(*options, "--seeds", seeds)[1] for seeds in ("2,3", "3"))
