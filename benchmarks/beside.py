@@ -2,7 +2,7 @@
 
     python -m benchmarks.beside --endpoint http://127.0.0.1:9000 --user ACCESS_KEY --key SECRET_KEY
                                 [--peer-dir DIR] [--fill 100000] [--drives 4] [--swift] [--only get-4k,head]
-                                [--engine files] [--erasure 2+2] [--scale 0.3] [--runs 3] [--profile]
+                                [--erasure 2+2] [--scale 0.3] [--runs 3] [--profile]
 
 Both servers receive the same requests, signed with Signature Version 4, in alternating runs. objstore runs as a new
 cluster with the defaults of `objstore up`. The CPU time and memory of the other server are those of the processes that
@@ -48,7 +48,6 @@ from benchmarks.cpu import children_s, cpu_s
 from benchmarks.footprint import disk_bytes, memory_bytes
 from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
 from benchmarks.shares import KERNEL, PYTHON, RUNNING, Profile, shown, used_s
-from objstore.core.policy import OFFERED_ENGINES, PACKED_ENGINE
 from tests.s3.signing import UNSIGNED, Signer
 from tests.support.cluster import Cluster, like_a_newcomers
 from tests.support.s3 import signed_headers
@@ -244,7 +243,7 @@ def swift(server: Server, cluster: Cluster) -> Api:
     return Api(server, f"{login.path}/{BUCKET}", lambda *_: {"Host": host, "X-Auth-Token": login.token})
 
 
-def own_cluster(folder: Path, drive_count: int, engine: str, scheme: str = "") -> tuple[Cluster, list[Path]]:
+def own_cluster(folder: Path, drive_count: int, scheme: str = "") -> tuple[Cluster, list[Path]]:
     """Returns a cluster in `folder` and the directories of its data.
 
     drive_count: 0 for the default of four nodes.
@@ -253,7 +252,7 @@ def own_cluster(folder: Path, drive_count: int, engine: str, scheme: str = "") -
     drives = [folder / f"drive{number}" for number in range(drive_count)]
     for drive in drives:
         drive.mkdir(parents=True, exist_ok=True)
-    flags = ["--engine", engine, *(["--nodes", "1", "--drives", *map(str, drives)] if drives else [])]
+    flags = ["--nodes", "1", "--drives", *map(str, drives)] if drives else []
     flags += ["--policy", f"cold:{scheme}"] if scheme else []
     # The installed command shares no memory with this process, unlike the forked one of the tests.
     cluster = like_a_newcomers(folder / "cluster", *flags, program=[Path(sys.executable).with_name("objstore")])
@@ -393,7 +392,6 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--peer-dir", type=Path, help="directory of the other server's data, to compare disk space")
     parser.add_argument("--fill", type=int, default=0, metavar="N", help="first bring both servers to N objects")
     parser.add_argument("--drives", type=int, default=0, metavar="N", help="run objstore as one node with N drives")
-    parser.add_argument("--engine", choices=OFFERED_ENGINES, default=PACKED_ENGINE, help="objstore's storage engine")
     parser.add_argument("--erasure", default="", metavar="K+M", help="erasure scheme of objstore's policy")
     parser.add_argument("--swift", action="store_true", help="send objstore's requests through the Swift API")
     parser.add_argument("--no-daemons", action="store_true", help="run objstore without its daemons")
@@ -421,7 +419,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     is_local = address[0] in ("127.0.0.1", "localhost")
     peer = Server(address, lambda: pids if is_local else [], [options.peer_dir] if options.peer_dir else [])
     folder = options.dir.resolve() if options.keep else Path(tempfile.mkdtemp(prefix="beside-", dir=options.dir))
-    cluster, folders = own_cluster(folder, options.drives, options.engine, options.erasure)
+    cluster, folders = own_cluster(folder, options.drives, options.erasure)
     try:
         cluster.start(*(["--no-daemons"] if options.no_daemons else []))
         server = Server(cluster.address, lambda: [cluster.supervisor_pid, *cluster.pids()], folders)

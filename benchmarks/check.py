@@ -1,7 +1,7 @@
 """Measures `objstore check` on a four-node cluster with three replicas, which is filled directly on disk (fill.py).
 
     python -m benchmarks.check                              a million objects of 16 bytes
-    python -m benchmarks.check --objects 20000 200000 --engine files
+    python -m benchmarks.check --objects 20000 200000
 
 For each size it prints the elapsed time, the CPU time of the command and of the servers, the command's peak memory, the
 largest peak of a server, and the size of the working file. The daemons are off. The exit status is 1 if a check does
@@ -67,7 +67,6 @@ def _peak_mib(pid: int) -> float:
 def main(argv: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--objects", type=int, nargs="+", default=[TARGET_OBJECTS], metavar="N")
-    parser.add_argument("--engine", choices=("packed", "files"), default="packed")
     parser.add_argument("--directory", type=Path, help="where to create the clusters (default: a temporary directory)")
     parser.add_argument("--json", action="store_true")
     arguments = parser.parse_args(argv)
@@ -76,7 +75,7 @@ def main(argv: Sequence[str]) -> int:
         contents = Contents(objects, containers=-(-objects // _OBJECTS_PER_BUCKET), object_bytes=16)
         with (
             tempfile.TemporaryDirectory(dir=arguments.directory) as folder,
-            filled(Path(folder, "cluster"), contents, arguments.engine) as cluster,
+            filled(Path(folder, "cluster"), contents) as cluster,
         ):
             results[f"{objects} objects"] = measure(cluster.start("--no-daemons"), objects)
     show(results, as_json=arguments.json, decimals=1)

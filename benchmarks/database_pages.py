@@ -1,12 +1,7 @@
-"""Measures the CPU time of a container's database, without a server: python -m benchmarks.database_pages [FORMAT].
+"""Measures the CPU time of a container's database, without a server: python -m benchmarks.database_pages."""
 
-It uses only names that release 0.5 has too, so that one copy of this file can compare two checkouts in turns.
-"""
-
-import inspect
 import json
 import logging
-import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -35,9 +30,8 @@ def microseconds(step: Callable[[int], object], count: int) -> float:
     return round((time.process_time() - started_s) / count * 1e6, 1)
 
 
-def measure(drive: str, stored_format: int) -> dict[str, float]:
-    options = {"stored_format": stored_format} if "stored_format" in inspect.signature(Databases).parameters else {}
-    databases, template = Databases(KIND, logging.getLogger(), Fs(time.sleep), **options), ContainerTemplate()
+def measure(drive: str) -> dict[str, float]:
+    databases, template = Databases(KIND, logging.getLogger(), Fs(time.sleep)), ContainerTemplate()
     broker = ContainerBroker(databases.at(drive, "0", f"{0:032x}"))
 
     def create(number: int) -> None:
@@ -64,4 +58,4 @@ def measure(drive: str, stored_format: int) -> dict[str, float]:
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as directory:
-        print(json.dumps(measure(directory, int(sys.argv[1]) if sys.argv[1:] else 6)))
+        print(json.dumps(measure(directory)))

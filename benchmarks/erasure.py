@@ -29,7 +29,7 @@ from benchmarks.beside import BUCKET, CASES, CPU, LARGE_BYTES, LATENCY, REST_S, 
 from benchmarks.footprint import disk_bytes
 from benchmarks.load import MIB, LoadError, run
 from objstore.config.cluster import load_cluster
-from objstore.core.policy import PACKED_ENGINE, ErasureScheme
+from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster
 
@@ -53,7 +53,7 @@ class Site:
 
 @contextmanager
 def running(folder: Path, drive_count: int, scheme: str) -> Iterator[Site]:
-    cluster, drives = own_cluster(folder, drive_count, PACKED_ENGINE, scheme)
+    cluster, drives = own_cluster(folder, drive_count, scheme)
     with cluster:
         server = Server(cluster.address, lambda: [cluster.supervisor_pid, *cluster.pids()], drives)
         api = s3(server, USER, cluster.key(USER))

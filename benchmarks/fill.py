@@ -5,7 +5,7 @@
 Everything is stored on all its primaries: objects and tombstones, their rows in the containers, and the containers with
 their counts in a single account. The suffix hashes and the replicators' caches of in-sync partitions
 (replication/in_sync_cache.py) are written too, because a first full comparison would take longer than all the rest.
-The objects have the form that the engine of the default policy gives them.
+Small objects are packed, and large ones are files.
 """
 
 import hashlib
@@ -47,7 +47,6 @@ from objstore.storage.engine import Engine
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.packed.records import BODY_BYTES_MAX
-from objstore.storage.packing import packing
 
 ACCOUNT = "AUTH_admin"
 BODY = b"0123456789abcdef" * 64
@@ -90,6 +89,10 @@ class Contents:
     def body(self) -> bytes:
         return (BODY * (self.object_bytes // len(BODY) + 1))[: self.object_bytes]
 
+    @property
+    def are_packed(self) -> bool:
+        return self.object_bytes <= BODY_BYTES_MAX
+
     def names_in(self, number: int) -> Iterator[tuple[str, bool]]:
         """Yields the name of each object in a container, and whether it is deleted."""
         yield from ((f"o{index:08d}", False) for index in range(number, self.objects, self.containers))
@@ -103,12 +106,11 @@ def container_name(number: int) -> str:
 def fill(directory: ClusterDirectory, contents: Contents) -> None:
     """Writes the contents, using one process per core."""
     assert contents.containers > 0, "objects are in containers"
-    assert contents.object_bytes <= BODY_BYTES_MAX or not _Disks(directory).is_packing, "only small objects are packed"
     now = Timestamp.from_seconds(float(int(SystemClock().now().seconds) - AGE_S))
     shares = os.cpu_count() or 1
     with multiprocessing.get_context("spawn").Pool(shares) as pool:
         tasks = [partial(_fill_share, directory, contents, now, share, shares) for share in range(shares)]
-        if _Disks(directory).is_packing:
+        if contents.are_packed:
             tasks += [partial(_pack, directory, contents, now, node) for node in directory.node_names()]
         for result in [pool.apply_async(task) for task in tasks]:
             result.get()
@@ -202,7 +204,6 @@ class _Disks:
             for port, node in zip(_ports(ring), directory.node_names(), strict=True)
         }
         self.engines = {node: policy_engine(directory, node, HastyFs()) for node in directory.node_names()}
-        self.is_packing = all(packing(engine.packed(DEVICE, 0)) for engine in self.engines.values())
 
     def add_records(self, contents: Contents, now: Timestamp, node: str) -> None:
         """Packs a node's objects. Their order is unrelated to their partitions, as it is after real writes."""
@@ -233,7 +234,7 @@ class _Disks:
         """Creates a container, and its objects unless they are packed."""
         name, body, rows = container_name(number), _Body(contents.body), []
         for each, is_deleted in contents.names_in(number):
-            if not self.is_packing:
+            if not contents.are_packed:
                 self._add_files(name, each, now, None if is_deleted else body)
             size, etag = (0, "noetag") if is_deleted else (contents.object_bytes, body.etag)
             rows.append(ObjectRow(each, now.internal, size, _CONTENT_TYPE, etag, int(is_deleted), 0))

@@ -2,15 +2,14 @@
 
     python -m benchmarks.idle                    starts a default cluster in a temporary directory
     python -m benchmarks.idle --objects 100000 --deleted 100000 --containers 10000
-                                                 fills it first; needs 7 GB, and waits until it has converged
+                                                 fills it first, and waits until it has converged
     python -m benchmarks.idle DIR --seconds 60   measures a running cluster
     python -m benchmarks.idle --json
 
 PSS counts a page that N processes share as 1/N of a page for each (/proc/PID/smaps_rollup). CPU is the user plus system
 time divided by the duration of the measurement. The budgets are 700 MB and 3 % of one core for all processes including
-the daemons, whether the cluster is empty or filled. In a filled cluster, the directories of one object and one
-container are then removed from a drive. Each must be restored within a minute. A filled cluster uses
-Swift's layout; many_objects.py measures the packed engine.
+the daemons, whether the cluster is empty or filled. In a filled cluster, the directory of one container is then removed
+from a drive, and must be restored within a minute. many_objects.py measures the loss of an object.
 """
 
 import argparse
@@ -35,8 +34,6 @@ BUDGET_BACK_S = 60.0
 # The first seconds are start-up: pools open, caches fill and the daemons make their first pass.
 _SETTLE_S = 12.0
 _SETTLE_MAX_S = 3600.0
-_BETWEEN_LOSSES_S = 110.0
-"""After a loss the scrub pauses, and the files that repair the loss would hide the next one (replication/scrub.py)."""
 _JOBS_AT_REST = {"account-replicator": 3, "container-replicator": 3, "object-replicator": 3, "container-updater": 20}
 """The most jobs per pass once nearly all partitions are known to be in sync and all containers are reported."""
 
@@ -82,10 +79,10 @@ def settle(directory: ClusterDirectory) -> float:
     raise SystemExit(f"the cluster has not converged after {_SETTLE_MAX_S:.0f} s")
 
 
-def back_after(directory: ClusterDirectory, pattern: str) -> float:
-    """Removes a directory from a drive of the first node. Returns the seconds until its files are restored."""
-    lost = next(directory.nodes.glob(f"{directory.node_names()[0]}/{DEVICE}/{pattern}"))
-    expected = {name for name in os.listdir(lost) if name.endswith((".data", ".ts", ".db"))}
+def back_after(directory: ClusterDirectory) -> float:
+    """Removes a container from a drive of the first node. Returns the seconds until its files are restored."""
+    lost = next(directory.nodes.glob(f"{directory.node_names()[0]}/{DEVICE}/containers/*/*/*"))
+    expected = {name for name in os.listdir(lost) if name.endswith(".db")}
     shutil.rmtree(lost)
     begin = time.monotonic()
     while not lost.exists() or not expected <= set(os.listdir(lost)):
@@ -93,13 +90,6 @@ def back_after(directory: ClusterDirectory, pattern: str) -> float:
             raise SystemExit(f"{lost} was not restored")
         time.sleep(0.2)
     return time.monotonic() - begin
-
-
-def lose_copies(directory: ClusterDirectory) -> None:
-    for pause_s, what in ((0.0, "objects/*/*/*"), (_BETWEEN_LOSSES_S, "containers/*/*/*")):
-        time.sleep(pause_s)
-        back_s = back_after(directory, what)
-        print(f"{what} lost: restored after {back_s:.0f} s (budget {BUDGET_BACK_S:.0f})", file=sys.stderr)
 
 
 def report(rows: list[dict[str, object]], as_json: bool) -> None:
@@ -141,7 +131,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name) / "cluster"
         if contents.containers:
-            init = [*command, "init", str(directory), "--port", "0", "--engine", "files"]
+            init = [*command, "init", str(directory), "--port", "0"]
             subprocess.run(init, check=True, stdout=subprocess.DEVNULL)
             fill(ClusterDirectory(directory), contents)
         up = [*command, "up", str(directory), "--detach", *([] if contents.containers else ["--port", "0"])]
@@ -154,8 +144,9 @@ def main() -> int:
             else:
                 time.sleep(_SETTLE_S)
             report(measure(directory, arguments.seconds), arguments.json)
-            if contents.objects:
-                lose_copies(ClusterDirectory(directory))
+            if contents.containers:
+                back_s = back_after(ClusterDirectory(directory))
+                print(f"container lost: restored after {back_s:.0f} s (budget {BUDGET_BACK_S:.0f})", file=sys.stderr)
         finally:
             subprocess.run([*command, "down", str(directory)], check=True, stdout=subprocess.DEVNULL)
     print(f"start-up time: {ready_s:.2f} s", file=sys.stderr)

@@ -4,8 +4,8 @@
 
 The rows are written directly into the container's database, and no object exists. A pass that read an object would
 therefore count it as `changed`. CPU is the user and system time of the daemon, including its start, and of all
-processes of the cluster while it runs. With --versioned, each object is a link to its only version, so the
-scan merges two listings. The budget is 20 CPU-seconds for 1,000,000 objects.
+processes of the cluster while it runs. With --versioned, each key has one version. The budget is
+20 CPU-seconds for 1,000,000 objects.
 """
 
 import argparse
@@ -16,20 +16,23 @@ import tempfile
 import time
 from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
+from itertools import batched
 from pathlib import Path
 from typing import TextIO
 
 from benchmarks.cpu import by_role
-from objstore.core.names import quoted
+from objstore.core.entries import entry_name
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import follow_up_timestamp, version_name, versions_container
 from objstore.daemon import recon
-from objstore.db.connection import chexor
-from objstore.runtime.disk.sql import Connection
+from objstore.db.rows import merge_object_rows
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
+from tests.support.databases import container_databases
 from tests.support.lifecycle import configuration, expire, noncurrent, prefix, rule, tag
+from tests.support.planting import Drives
 
 BUDGET_S = 20.0
 BUDGET_OBJECTS = 1_000_000
@@ -38,10 +41,7 @@ _RULES = (
     rule(expire(30), prefix("logs/")),
     rule(expire(7), tag("temporary", "yes")),
 )
-_INSERT = (
-    "INSERT INTO object (name, created_at, size, content_type, etag, deleted, storage_policy_index) "
-    "VALUES (?, ?, ?, 'text/plain', ?, 0, 0)"
-)
+_ROWS_AT_ONCE = 10_000
 _MD5, _SIZE_BYTES = "d41d8cd98f00b204e9800998ecf8427e", 4096
 _VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 
@@ -53,8 +53,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     arguments = parser.parse_args(argv)
     count = arguments.objects
     with tempfile.TemporaryDirectory(prefix="lifecycle-") as folder:
-        # _fill() writes the rows of Swift's format.
-        cluster = Cluster(Path(folder) / "cluster", nodes=1, replicas=1, stored_format=4)
+        cluster = Cluster(Path(folder) / "cluster", nodes=1, replicas=1)
         cluster.add_user("benchmark:user", "secret-0123456789", ".admin")
         cluster.configure("container-lifecycle", "interval", 1e9, kind="container")
         with cluster:
@@ -76,28 +75,18 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
 
 
 def _fill(cluster: Cluster, count: int, *, is_versioned: bool) -> None:
-    now, hidden = time.time(), versions_container("scanned")
-    objects = [(f"logs/2026/{number:09d}.log", Timestamp.from_seconds(now - number / 100)) for number in range(count)]
-    rows = {"scanned": ((name, at.internal, _SIZE_BYTES, _MD5) for name, at in objects)}
-    if is_versioned:
-        rows = {
-            "scanned": ((name, follow_up_timestamp(at).internal, 0, _link(hidden, name, at)) for name, at in objects),
-            hidden: ((version_name(name, at), at.internal, _SIZE_BYTES, _MD5) for name, at in objects),
-        }
-    for path in cluster.device_path(cluster.nodes[0]).glob("containers/*/*/*/*.db"):
-        with closing(Connection(path, timeout_s=60)) as connection:
-            connection.execute("BEGIN IMMEDIATE")
-            connection.create_scalar_function("chexor", chexor, 3)  # The auditor verifies this hash.
-            container = connection.execute("SELECT container FROM container_info").fetchone()[0]
-            connection.executemany(_INSERT, rows.pop(container, ()))
-            connection.execute("COMMIT")
-    assert not rows, f"no database was found for {list(rows)}"
+    def row(number: int) -> ObjectRow:
+        key, at = f"logs/2026/{number:09d}.log", Timestamp.from_seconds(now - number / 100)
+        return ObjectRow(
+            entry_name(key, at) if is_versioned else key, at.internal, _SIZE_BYTES, "text/plain", _MD5, 0, 0
+        )
 
-
-def _link(container: str, name: str, at: Timestamp) -> str:
-    """Returns the etag column of the link to a version."""
-    target = quoted(f"{container}/{version_name(name, at)}")
-    return f"{_MD5}; symlink_target={target}; symlink_target_etag={_MD5}; symlink_target_bytes={_SIZE_BYTES}"
+    now = time.time()
+    (path,) = Drives(cluster).databases("/AUTH_benchmark/scanned")
+    with closing(container_databases()) as databases:
+        database = databases.at(str(path.parents[4]), path.parts[-4], path.parts[-2])
+        for numbers in batched(range(count), _ROWS_AT_ONCE, strict=False):
+            database.write(partial(merge_object_rows, rows=list(map(row, numbers))))
 
 
 def _report(folder: Path) -> dict[str, object]:

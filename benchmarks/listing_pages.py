@@ -82,7 +82,7 @@ def _histories(count: int, stdout: TextIO) -> bool:
     for shape in shapes.values():
         with (
             tempfile.TemporaryDirectory(prefix="listing-pages-") as folder,
-            StorageNodes(Path(folder), stored_format=4) as nodes,
+            StorageNodes(Path(folder)) as nodes,
         ):
             with closing(Replicas(nodes, "container")) as databases:
                 bucket = LongHistory(Site(nodes.proxy()), databases, *shape)

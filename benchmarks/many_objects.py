@@ -2,7 +2,7 @@
 
     python -m benchmarks.many_objects rebuild writes loss
     python -m benchmarks.many_objects restart idle requests --objects 1000000 --bytes 16
-    python -m benchmarks.many_objects loss --engine files --bytes 16
+    python -m benchmarks.many_objects loss --bytes 16
 
 rebuild: Empties a drive, and measures the time until it has every object and is in sync again. The replicators run
 every second instead of every 30 s, so the time does not include a wait for their next pass.
@@ -18,8 +18,8 @@ the objects in as many containers. The files of both are first read into the pag
 
 writes: Measures the CPU time that replication adds to a stream of small PUTs, and counts the objects that it sends.
 
-loss: Removes a replica while clients write, and measures the time until it is restored. With the packed engine, the
-lost replica is that of a large object.
+loss: Removes a replica while clients write, and measures the time until it is restored. The lost replica is
+that of a large object.
 
 The exit status is 1 if a figure misses its budget. The drives need about 3 x (bytes + 400) for each packed object.
 """
@@ -76,7 +76,6 @@ class Bench:
     contents: Contents
     seconds: float
     stdout: TextIO
-    engine: str
     _streams: int = 0
 
     def rebuild(self) -> bool:
@@ -130,7 +129,7 @@ class Bench:
     def requests(self) -> bool:
         path, ratios = self.cluster.directory.root, []
         fewer = replace(self.contents, objects=self.contents.objects // 10)
-        with filled(path.with_name(f"{path.name}-tenth"), fewer, self.engine) as cluster:
+        with filled(path.with_name(f"{path.name}-tenth"), fewer) as cluster:
             small = replace(self, cluster=cluster, contents=fewer)
             count = min(fewer.objects, _REQUESTS)
             sides = [(each, each._scattered_paths(count)) for each in (small, self)]
@@ -284,9 +283,9 @@ class Bench:
 
 
 @contextmanager
-def filled(path: Path, contents: Contents, engine: str) -> Iterator[Cluster]:
+def filled(path: Path, contents: Contents) -> Iterator[Cluster]:
     """Provides the stopped cluster in a directory, which is created and filled unless it exists."""
-    with closing(like_a_newcomers(path, "--engine", engine)) as cluster:
+    with closing(like_a_newcomers(path)) as cluster:
         if not cluster.directory.exists:
             fill(cluster.init().directory, contents)
         yield cluster
@@ -316,7 +315,6 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     parser.add_argument("--objects", type=int, default=100_000, help="default: %(default)s")
     parser.add_argument("--containers", type=int, default=1, help="default: %(default)s")
     parser.add_argument("--bytes", type=int, default=4096, help="size of each object (default: %(default)s)")
-    parser.add_argument("--engine", choices=("packed", "files"), default="packed", help="default: %(default)s")
     parser.add_argument("--seconds", type=float, default=60.0, help="duration of idle and writes (default: 60)")
     parser.add_argument("--dir", type=Path, help="keep the cluster here, and reuse it if it exists")
     options = parser.parse_args(argv)
@@ -324,9 +322,9 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
 
     with (
         tempfile.TemporaryDirectory(prefix="many-objects-") as folder,
-        filled(options.dir or Path(folder) / "cluster", contents, options.engine) as cluster,
+        filled(options.dir or Path(folder) / "cluster", contents) as cluster,
     ):
-        bench = Bench(cluster, contents, options.seconds, stdout, options.engine)
+        bench = Bench(cluster, contents, options.seconds, stdout)
         return int(not all([MEASUREMENTS[name](bench) for name in options.what]))
 
 

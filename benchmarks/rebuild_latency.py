@@ -26,8 +26,8 @@ from pathlib import Path
 from typing import TextIO
 
 from benchmarks.cpu import cpu_with_children_s, machine_cpu_s
-from benchmarks.replication import ACCOUNT, CONTAINER, Bench
 from tests.support.cluster import Cluster, Login, like_a_newcomers
+from tests.support.drive_objects import DriveObjects
 
 P99_BUDGET = 2.0
 LARGE_BYTES = 16 << 20
@@ -67,7 +67,7 @@ class Reader:
         self._cluster = cluster
         self._address = cluster.address
         self._headers = {"X-Auth-Token": login.token}
-        self._paths = [f"/v1/{ACCOUNT}/{CONTAINER}/object-{number}" for number in range(count)]
+        self._paths = [f"{login.path}/c/object-{number}" for number in range(count)]
         self._rate = rate
         self._next = 0
 
@@ -113,34 +113,30 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     parser.add_argument("--method", choices=("rsync", "ssync"), default="rsync")
     options = parser.parse_args(argv)
     with tempfile.TemporaryDirectory(prefix="rebuild-latency-") as folder:
-        cluster = like_a_newcomers(Path(folder) / "cluster", "--engine", "files")
+        cluster = like_a_newcomers(Path(folder) / "cluster")
         cluster.configure("object-replicator", "sync_method", options.method, kind="object")
         cluster.configure("object-replicator", "interval", INTERVAL_S, kind="object")
         try:
             with cluster:
-                bench, login = Bench(cluster), cluster.login()
-                assert login.path.endswith(f"/{ACCOUNT}"), (
-                    f"objects are created in {ACCOUNT} but read from {login.path}"
-                )
-                cluster.ask("PUT", f"{login.path}/{CONTAINER}", {"X-Auth-Token": login.token})
-                bench.fill(options.objects, options.bytes)
-                bench.fill(options.large, LARGE_BYTES, first=options.objects)
-                reader = Reader(cluster, login, options.objects, options.rate)
-                return _measure(bench, reader, options.seconds, stdout)
+                assert cluster.request("PUT", "/c")[0] == 201
+                for number, size in enumerate([options.bytes] * options.objects + [LARGE_BYTES] * options.large):
+                    assert cluster.request("PUT", f"/c/object-{number}", os.urandom(size))[0] == 201
+                reader = Reader(cluster, cluster.login(), options.objects, options.rate)
+                return _measure(cluster.device_path("n1"), reader, options.seconds, stdout)
         except AssertionError as error:
             print(f"rebuild_latency: {error}", file=stderr)
             return 1
 
 
-def _measure(bench: Bench, reader: Reader, seconds: float, stdout: TextIO) -> int:
+def _measure(drive: Path, reader: Reader, seconds: float, stdout: TextIO) -> int:
     # The replicators must hash the new objects first.
     reader.read_for(max(seconds, 3 * INTERVAL_S))
     before = reader.read_for(seconds)
     print(before.line("before"), file=stdout, flush=True)
-    expected = _count(bench.objects("n1"))
+    expected = _count(drive)
     # A rename is atomic although daemons keep writing there, and it keeps the deletion out of the measurement.
-    bench.objects("n1").rename(bench.objects("n1").with_name("lost"))
-    during = reader.read_while(_until_whole(bench.objects("n1"), expected))
+    (drive / "objects").rename(drive / "lost")
+    during = reader.read_while(_until_whole(drive, expected))
     print(during.line("during the rebuild"), file=stdout, flush=True)
     after = reader.read_for(seconds)
     print(after.line("after"), file=stdout, flush=True)
@@ -149,36 +145,36 @@ def _measure(bench: Bench, reader: Reader, seconds: float, stdout: TextIO) -> in
     return 0 if ratio < P99_BUDGET else 1
 
 
-def _until_whole(objects: Path, expected: int) -> Callable[[], bool]:
+def _until_whole(drive: Path, expected: int) -> Callable[[], bool]:
     """Returns a predicate that is true until the rebuild is complete, and raises AssertionError if it times out.
 
-    A separate process counts the files once per second at the lowest priority. Counting them in the client would delay
-    its next requests and distort their latency.
+    A separate process counts the objects once per second at the lowest priority. Counting them in the client would
+    delay its next requests and distort their latency.
     """
-    watcher = multiprocessing.get_context("fork").Process(target=_watch, args=(objects, expected), daemon=True)
+    watcher = multiprocessing.get_context("fork").Process(target=_watch, args=(drive, expected), daemon=True)
     watcher.start()
 
     def goes_on() -> bool:
         if watcher.is_alive():
             return True
-        assert watcher.exitcode == 0, f"not rebuilt after {_TIMEOUT_S:.0f} s: {_count(objects)} of {expected}"
+        assert watcher.exitcode == 0, f"not rebuilt after {_TIMEOUT_S:.0f} s: {_count(drive)} of {expected}"
         return False
 
     return goes_on
 
 
-def _watch(objects: Path, expected: int) -> None:
+def _watch(drive: Path, expected: int) -> None:
     """Exits when all objects are restored, or with status 1 after the timeout."""
     os.setpriority(os.PRIO_PROCESS, 0, 19)
     deadline = time.monotonic() + _TIMEOUT_S
-    while _count(objects) < expected:
+    while _count(drive) < expected:
         if time.monotonic() > deadline:
             sys.exit(1)
         time.sleep(_POLL_S)
 
 
-def _count(objects: Path) -> int:
-    return sum(1 for _ in objects.glob("*/*/*/*.data"))
+def _count(drive: Path) -> int:
+    return len(DriveObjects(drive).all())
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """Compares the rebuild of a dead drive of an erasure-coded policy with the copying of the same drive.
 
-    python -m benchmarks.reconstruction [--scheme 4+2] [--objects 32] [--bytes 67108864] [--engine files]
+    python -m benchmarks.reconstruction [--scheme 4+2] [--objects 32] [--bytes 67108864]
 
 A local cluster with one node for each fragment is filled through its proxy, and `objstore drive replace` gives the
 first node a new drive. Each measurement empties that drive, and runs one pass of all reconstructors without a limit:
@@ -42,14 +42,13 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     parser.add_argument("--scheme", default="2+2", metavar="K+M")
     parser.add_argument("--objects", type=int, default=32)
     parser.add_argument("--bytes", type=int, default=64 << 20)
-    parser.add_argument("--engine", choices=("packed", "files"), default="packed")
     parser.add_argument("--rounds", type=int, default=3, help="turns of both measurements; the medians are reported")
     options = parser.parse_args(argv)
     nodes = sum(map(int, re.findall(r"\d+", options.scheme)))
 
     with tempfile.TemporaryDirectory(prefix="reconstruction-") as folder:
         policies = (f"cold:{options.scheme}",)
-        cluster = Cluster(Path(folder) / "cluster", nodes=nodes, part_power=4, policies=policies, engine=options.engine)
+        cluster = Cluster(Path(folder) / "cluster", nodes=nodes, part_power=4, policies=policies)
         cluster.configure("object-reconstructor", "kb_per_second", 0, kind="object")
         cluster.wait_for_slow_nodes()
         try:

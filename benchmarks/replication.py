@@ -3,7 +3,8 @@
     python -m benchmarks.replication consistent [--objects 100000] [--part-power 10]
     python -m benchmarks.replication rebuild [--objects 20000] [--bytes 4096] [--method rsync|ssync]
 
-The cluster uses Swift's layout. many_objects.py measures the packed engine.
+The objects are files in Swift's layout, as large objects and those of an old store are. many_objects.py measures packed
+objects.
 
 consistent: Measures the CPU time of one pass on all four nodes over objects that are already in sync. One object is
 then removed from one node, and the next pass must restore it.
@@ -135,9 +136,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     options = parser.parse_args(argv)
 
     with tempfile.TemporaryDirectory(prefix="replication-") as folder:
-        cluster = like_a_newcomers(
-            Path(folder) / "cluster", "--engine", "files", "--part-power", str(options.part_power)
-        )
+        cluster = like_a_newcomers(Path(folder) / "cluster", "--part-power", str(options.part_power))
         cluster.configure("object-replicator", "sync_method", options.method, kind="object")
         try:
             # The benchmark runs the passes itself.

@@ -10,7 +10,6 @@ from urllib.parse import SplitResult, urlsplit
 
 from benchmarks.beside import USER, Server, listening, own_cluster
 from benchmarks.load import LoadError
-from objstore.core.policy import PACKED_ENGINE
 
 
 class Store(NamedTuple):
@@ -53,7 +52,7 @@ def stores_of(options: argparse.Namespace, stack: ExitStack) -> list[Store]:
             Store(running_server(options.own_endpoint, options.own_pids), options.own_user, options.own_key),
         ]
     folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="benchmark-", dir=options.dir))
-    cluster, _ = own_cluster(Path(folder), options.drives, PACKED_ENGINE, options.erasure)
+    cluster, _ = own_cluster(Path(folder), options.drives, options.erasure)
     stack.callback(cluster.close)
     cluster.start()
     server = Server(cluster.address, lambda: [cluster.supervisor_pid, *cluster.pids()], ())

@@ -47,7 +47,9 @@ def fill(cluster: Cluster, content: Content) -> None:
 
 
 def measure(earlier: Path, folder: Path, scheme: str, content: Content) -> dict[str, float]:
-    with Cluster(folder, program=(earlier,), policies=(f"default:{scheme}",), stored_format=4) as cluster:
+    cluster = Cluster(folder, program=(earlier,), policies=(f"default:{scheme}",))
+    cluster.configure_cluster("objstore", "stored_format", 4)  # The earlier release then keeps versions as links.
+    with cluster:
         fill(cluster, content)
         cluster.request("GET", "/plain")  # A listing merges the pending rows, which the estimate does not count.
         cluster.stop()

@@ -68,7 +68,6 @@ def main() -> int:
     cluster = like_a_newcomers(folder / "cluster", "--policy", f"default:{options.policy}")
     costs: defaultdict[str, list[float]] = defaultdict(list)
     try:
-        cluster.configure_cluster("objstore", "stored_format", 5)
         for name in ("interval", "day_seconds"):
             cluster.configure("container-lifecycle", name, 1, kind="container")
         cluster.start()

@@ -1,6 +1,6 @@
 """Compares requests in a bucket with versions with those in a plain bucket, in alternating runs on one cluster.
 
-    python -m benchmarks.versions [--policy 2+2] [--format 4] [--count 400] [--runs 3] [--history 100000] [--json]
+    python -m benchmarks.versions [--policy 2+2] [--count 400] [--runs 3] [--history 100000] [--json]
 
 The figures are ratios to the plain bucket, for the CPU time of all servers and daemons and for the median latency. The
 target is 1.2. With --history, one key gets that many versions, which are then removed from the newest. Its requests are
@@ -138,7 +138,6 @@ def measure(requests: Requests, options: argparse.Namespace) -> dict[str, dict[s
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.versions")
     parser.add_argument("--policy", default="3", help="the number of replicas, or an erasure scheme such as 2+2")
-    parser.add_argument("--format", type=int, default=5, choices=(4, 5), help="the cluster's stored_format")
     parser.add_argument("--count", type=int, default=400, help="number of requests in a run")
     parser.add_argument("--runs", type=int, default=3, help="number of runs")
     parser.add_argument("--history", type=int, default=0, help="measure a key with this many versions instead")
@@ -148,7 +147,6 @@ def main() -> int:
     folder = Path(tempfile.mkdtemp(prefix="versions-", dir=options.dir))
     cluster = like_a_newcomers(folder / "cluster", "--policy", f"default:{options.policy}")
     try:
-        cluster.configure_cluster("objstore", "stored_format", options.format)
         cluster.start()
         results = measure(Requests(cluster), options)
     finally:
