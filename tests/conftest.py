@@ -47,13 +47,8 @@ green.patch_sockets = _patch_sockets_of_other_processes
 
 
 def pytest_addoption(parser, pluginmanager):
-    parser.addoption(
-        "--engine",
-        choices=("files", "memory", "packed"),
-        default="",
-        help="the storage engine of the cluster that tests/functional or tests/s3 starts (memory: only the former)",
-    )
-    parser.addoption("--erasure", default="", metavar="K+M", help="make that cluster's policies erasure-coded")
+    parser.addoption("--memory-engine", action="store_true", help="run tests/functional on the memory engine")
+    parser.addoption("--erasure", default="", metavar="K+M", help="erasure-code the policies of the API suites")
     pluginmanager.register(records)
     pluginmanager.register(small_shards)
     pluginmanager.register(stored_formats)

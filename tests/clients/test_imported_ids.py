@@ -67,19 +67,16 @@ def test_after_an_import_and_the_repair_of_a_row(source, tmp_path):
         cluster.assert_no_traceback()
 
 
-@pytest.mark.parametrize(
-    ("stored_format", "flags", "cause"), [(5, (), "stored_format = 6"), (6, ("--new-times",), "--new-times")]
-)
-def test_a_note_names_the_buckets_whose_ids_are_not_kept(source, tmp_path, stored_format, flags, cause):
+def test_a_note_names_the_buckets_whose_ids_are_not_kept(source, tmp_path):
     volume = source[0].copied_to(tmp_path / "volume")
     with volume.served() as minio:
         ok(minio.put("/plain"))
         ok(minio.put("/plain/key", b"without versions"))
-    with import_cluster(tmp_path / "cluster", stored_format) as cluster:
+    with import_cluster(tmp_path / "cluster") as cluster:
         run = Importer(cluster, volume.source, tmp_path)
-        assert run.rehearsed("backups", "plain", *flags) == {"copied": 6}
+        assert run.rehearsed("backups", "plain", "--new-times") == {"copied": 6}
     (note,) = (line for line in run.notices.splitlines() if "version ids are not kept" in line)
-    assert note.startswith("backups: ") and cause in note
+    assert note.startswith("backups: ") and "--new-times" in note
 
 
 def test_at_a_second_site(source, tmp_path):

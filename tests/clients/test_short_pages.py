@@ -48,7 +48,7 @@ def output(command, *arguments):
 def store(tmp_path_factory):
     """The history's bucket, and what the drivers of the clients need of a cluster."""
     with (
-        StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=4) as nodes,
+        StorageNodes(tmp_path_factory.mktemp("nodes")) as nodes,
         socket.create_server(("127.0.0.1", 0)) as listener,
     ):
         proxy = nodes.proxy()

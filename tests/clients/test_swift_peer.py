@@ -19,7 +19,7 @@ PATIENCE_S = 180.0
 def pair(tmp_path):
     """(the peer's owner, ours), of one realm."""
     ports = PortBlock()
-    ours = Cluster(tmp_path / "ours", nodes=1, replicas=1, part_power=3, policies=("gold:1",), engine="files").init()
+    ours = Cluster(tmp_path / "ours", nodes=1, replicas=1, part_power=3, policies=("gold:1",)).init()
     ours.add_user(USER, KEY, ".admin")
     ours.configure("container-sync", "interval", 1, kind="container")
     realms = f"[r]\nkey = of-the-realm\ncluster_peer = http://127.0.0.1:{ports.first}/v1/\n"

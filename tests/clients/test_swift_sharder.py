@@ -1,17 +1,19 @@
-"""A container that OpenStack Swift's sharder splits, splits again and shrinks, while our servers and daemons run."""
+"""A container that OpenStack Swift's sharder has split, or has begun to split, is served after the upgrade."""
 
 import json
 import shutil
-from contextlib import closing
+from contextlib import closing, contextmanager
 from urllib.parse import quote, urlencode
 
 import pytest
 
+from objstore.config.cluster import load_cluster
 from tests.clients.s3 import ADMIN, Aws
-from tests.clients.swift_sharder import SwiftSharder
+from tests.clients.swift_programs import SwiftPrograms
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
+from tests.support.packages import programs
 from tests.support.rounds import Part, Rounds
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
@@ -37,13 +39,10 @@ QUERIES = [
 class Site:
     """The container `big` is sharded. The container `plain` gets the same writes and is not."""
 
-    def __init__(self, cluster, sharder, rounds):
-        self.cluster, self.sharder, self.rounds, self.names = cluster, sharder, rounds, set()
+    def __init__(self, cluster, rounds):
+        self.cluster, self.rounds, self.names = cluster, rounds, set(NAMES)
         self.s3 = Client(cluster.address, Signer(ADMIN, cluster.key(ADMIN)))
         self.aws = Aws(cluster, cluster.directory.root)
-        for bucket in ("big", "plain"):
-            assert self.s3.put(f"/{bucket}").status == 200
-        self.put(*NAMES)
 
     def put(self, *names):
         for name in names:
@@ -89,118 +88,68 @@ class Site:
             self.rounds.run(["container-updater"])
         assert counts() == {(len(self.names), 2 * len(self.names))}
 
-    def check_with_swifts_proxy(self):
-        """It lists what we wrote, and we list what it writes."""
-        with self.sharder.proxy() as address:
-            response = self.cluster.ask("GET", f"/v1/{ROOT}?format=json", address=address)
-            assert json.loads(response.body) == json.loads(self.cluster.request("GET", "/big", query="?format=json")[2])
-            for container in ("big", "plain"):
-                target = f"/v1/AUTH_admin/{container}/by-swift"
-                assert self.cluster.ask("PUT", target, body=b"xy", address=address).status == 201
-        self.names.add("by-swift")
 
-    def enable(self, path, rows_per_shard):
-        self.sharder.manage(path, "find_and_replace", rows_per_shard, "--minimum-shard-size", 1, "--enable", "--force")
-        self.rounds.run(["container-replicator"])
-
-    def shards(self):
-        output = self.sharder.manage(ROOT, "show")
-        return json.loads(output[output.index("[") :]) if "[" in output else []
-
-    def files_per_replica(self):
-        return len(self.sharder.files(ROOT)) / 3
+def files_of_root(cluster):
+    digest = load_cluster(cluster.directory.etc).secrets.hash_path(*ROOT.split("/"))
+    return sorted(cluster.directory.nodes.glob(f"*/*/containers/*/*/{digest}/*.db"))
 
 
-@pytest.fixture(params=["strong", "available"])
-def site(request, tmp_path):
-    cluster = Cluster(tmp_path / "ours", nodes=3, part_power=3, consistency=request.param, engine="files").init()
-    cluster.configure_cluster("objstore", "unauthenticated_hosts", "127.0.0.1")
+@contextmanager
+def taken_over(folder, pass_count):
+    """Provides the Site after Swift's sharder has made so many passes, each of which moves the rows of two shards."""
+    programs({"rsync": "rsync"})
+    cluster = Cluster(folder / "ours", nodes=3, part_power=3).init()
     cluster.wait_for_slow_nodes()
     cluster.configure("app:container-server", "report_interval", 0, kind="container")
-    with closing(cluster), closing(SwiftSharder(tmp_path / "swift", cluster)) as sharder:
-        cluster.start("--no-daemons")
+    with closing(cluster), closing(SwiftPrograms(folder / "swift", cluster)) as swift:
+        with swift.serving():
+            for container in ("big", "plain"):
+                assert swift.request("PUT", f"/{container}")[0] == 201
+                assert {swift.request("PUT", f"/{container}/{name}", b"xy")[0] for name in NAMES} == {201}
+            options = "find_and_replace", 3, "--minimum-shard-size", 1, "--enable", "--force"
+            swift.run("swift-manage-shard-ranges", files_of_root(cluster)[-1], *options)
+            swift.run_daemon("container-replicator")
+            for _ in range(pass_count):
+                swift.run_daemon("container-sharder")
+        assert len(files_of_root(cluster)) == 3 * (2 if pass_count == 1 else 1)
+        swift.hand_over()
         with Rounds([Part(cluster.directory.root)]) as rounds:
-            yield Site(cluster, sharder, rounds)
+            yield Site(cluster, rounds)
 
 
-@pytest.mark.parametrize("site", ["strong", "available"], indirect=True)
-def test_a_container_is_served_at_every_step_of_the_sharder(site):
-    sharder = site.sharder
-    site.enable(ROOT, 3)
-    site.put("a1")
-    site.check()
+@pytest.mark.parametrize("pass_count", [0, 1, 2], ids=["enabled", "half", "complete"])
+def test_a_container_is_served_at_every_step_of_the_sharder(tmp_path, pass_count):
+    with taken_over(tmp_path, pass_count) as site:
+        site.check()
+        site.put("a2", "d/11", "z1")
+        site.delete("a", "d/", "k")
+        site.check()
+        for _ in range(3):
+            site.rounds.run()
+        site.check()
+        site.check_counts()
 
-    sharder.shard(["n1"])
-    site.put("a2", "z1")
-    site.delete("a", "k")
-    site.check()
-
-    sharder.shard(["n2", "n3"])
-    assert site.files_per_replica() == 2
-    site.put("d/11", "z2")
-    site.delete("d/", "i")
-    site.rounds.run()
-    site.check()
-
-    sharder.shard()
-    assert (site.files_per_replica(), [each["state"] for each in site.shards()]) == (1, ["active"] * 4)
-    site.check()
-    site.put("z3", "z4")
-    site.delete("b c")
-    site.check_counts()
-    site.check_with_swifts_proxy()
-
-    sharder.shard()  # The shards learn from the root that they are active.
-    site.enable(site.shards()[-1]["name"], 1)
-    for step in range(4):
-        sharder.shard()
-        site.put(f"z2-{step}")
+        assert site.aws.names("big") == sorted(site.names)
+        site.aws.remove("big")
         site.rounds.run()
-        site.check()
-    assert len(site.shards()) > 4
+        assert site.cluster.request("GET", "/big")[0] == 404
 
-    count = len(site.shards())
-    sharder.manage(ROOT, "compact", "--yes", "--max-shrinking", 2)
-    for step in range(3):
+
+def test_a_sharded_container_survives_the_loss_of_a_node(tmp_path):
+    with taken_over(tmp_path, 2) as site:
+        cluster = site.cluster
+        with cluster.killed("n3"):
+            site.put("d/late", "z")
+            site.delete("a")
+            site.check()
+        site.rounds.run(["object-updater", "container-replicator"])
+        assert not list(cluster.directory.nodes.glob("*/*/async_pending*/*/*"))
+        with cluster.killed("n1"):
+            shutil.rmtree(cluster.device_path("n1") / "containers")
+        for _ in range(2):
+            site.rounds.run(["container-replicator"])
+        assert [file.name for file in files_of_root(cluster)] == [files_of_root(cluster)[0].name] * 3
         site.rounds.run()
-        site.put(f"a3-{step}")
-        site.check()
-        sharder.shard()
-    assert len(site.shards()) < count
-    site.check()
-    site.check_counts()
-
-    assert site.aws.names("big") == sorted(site.names)
-    site.aws.remove("big")
-    site.rounds.run()
-    assert site.cluster.request("GET", "/big")[0] == 404
-
-
-def test_a_sharded_container_needs_no_sharder_and_survives_the_loss_of_a_node(site):
-    cluster, sharder = site.cluster, site.sharder
-    site.enable(ROOT, 3)
-    sharder.shard()
-    sharder.shard()
-    assert site.files_per_replica() == 1
-    paths = [ROOT, *(each["name"] for each in site.shards())]
-
-    with cluster.killed("n3"):
-        site.put("d/late", "z")
-        site.delete("a")
-        site.check()
-    assert list(cluster.directory.nodes.glob("*/*/async_pending*/*/*"))
-    site.rounds.run(["object-updater"])
-    assert not list(cluster.directory.nodes.glob("*/*/async_pending*/*/*"))
-    for node in ("n1", "n2"):  # Only the async pendings can have delivered those rows to n3.
-        with cluster.killed(node):
-            shutil.rmtree(cluster.device_path(node) / "containers")
-    site.rounds.run(["container-replicator"])
-    site.rounds.run(["container-replicator"])
-    assert [[file.name for file in sharder.files(path)].count(sharder.files(path)[0].name) for path in paths] == [3] * 5
-    site.rounds.run()
-    site.check()
-    site.check_counts()
-
-    with cluster.killed("n1", "n2"), sharder.container_server("n1"), sharder.container_server("n2"):
-        for query in QUERIES * 2:
-            assert site.listed("big", query) == site.listed("plain", query), query
+        with cluster.killed("n2"):
+            site.check()
+        site.check_counts()

@@ -55,7 +55,7 @@ def test_swifts_uploads_need_only_the_native_protocol(written, tmp_path, monkeyp
     monkeypatch.setattr(storage_nodes, "SWIFT_CONF", swift_peer.SWIFT_CONF)
     monkeypatch.setattr(storage_nodes, "PART_POWER", 3)
     (tmp_path / "ours").mkdir()
-    with storage_nodes.StorageNodes(tmp_path / "ours", nodes=1, stored_format=6) as nodes:
+    with storage_nodes.StorageNodes(tmp_path / "ours", nodes=1) as nodes:
         shutil.copytree(drive, nodes.device_root(0) / "sd0", dirs_exist_ok=True)
         s3 = S3Site(nodes.proxy(), ACCOUNT, min_segment_size="1")
         copied = []

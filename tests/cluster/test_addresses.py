@@ -17,7 +17,8 @@ from tests.support.opened import FAST_REPAIR, SPREAD_S, growing_store
 from tests.support.pods import Pod
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
-SIZE_BYTES = 2000
+SIZE_BYTES = 1_100_000
+"""Too large to be packed, so that each replica is a file."""
 
 
 def store(cluster, names):
@@ -48,7 +49,7 @@ def test_no_data_changes_its_drive_in_a_swap_even_while_one_node_has_not_been_to
     swap = "n1=127.0.0.2", "n2=127.0.0.1"
     with Machines(tmp_path) as machines:
         # Each drive has only a part of the objects, so a node that took another's place would hand its own off.
-        first = machines.add(options=["--replicas", "2"], engine="files")
+        first = machines.add(options=["--replicas", "2"])
         assert objstore("config", "set", first.directory.root, *FAST_REPAIR)[0] == 0
         second, third = machines.add(), machines.add()
         manifest = first.directory.etc / "rings.json"
@@ -68,12 +69,16 @@ def test_no_data_changes_its_drive_in_a_swap_even_while_one_node_has_not_been_to
 
         # The third node still takes each of the others for the other one. Every write needs one of them.
         until(lambda: "the caller expects another node" in first.logs(), "a request of the third node is refused")
+        refused = bytes(SIZE_BYTES + 1)
         for number in range(12):
-            assert third.request("PUT", f"/c/refused{number}", b"x")[0] == 503
+            assert third.request("PUT", f"/c/refused{number}", refused)[0] == 503
         until(lambda: "objstore node address" in objstore("status", first.directory.root)[1], "advice", poll_s=3)
         assert [contents(each.drives[0]) for each in machines.all] == before
         assert not [
-            path for each in (first, second) for path in each.drives[0].rglob("*.data") if path.stat().st_size == 1
+            path
+            for each in (first, second)
+            for path in each.drives[0].rglob("*.data")
+            if path.stat().st_size == len(refused)
         ]
 
         third.stop()

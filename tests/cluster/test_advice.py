@@ -30,6 +30,7 @@ from tests.cluster.test_recovery import peers, port, stack  # noqa: F401
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.mounts import Mount
 from tests.support.packages import programs
+from tests.support.packed import LARGE
 from tests.support.planting import Drives
 from tests.support.wall_clock import WallClock
 
@@ -118,23 +119,16 @@ def swapped_drives(patient):
         (patient.root / old).rename(patient.root / new)
 
 
-def packed_objects_under_the_file_engine(patient):
-    cluster = patient.start("a", replicas=1)
-    cluster.stop()
-    cluster.use_engine("egg:objstore#replication.fs")
-    cluster.start()
-
-
 def filled_to(share):
     def produce(patient):
         patient.stack.enter_context(Mount(patient.root, patient.root / "a", "tmpfs", 48 << 20))
-        cluster = patient.create("a", replicas=1, engine="files")
+        cluster = patient.create("a", replicas=1)
         for kind in "account", "container", "object":
             cluster.configure(f"{kind}-replicator", "interval", 1, kind=kind)
         cluster.start()
         assert cluster.request("PUT", "/box")[0] == cluster.request("PUT", "/box/object", b"data")[0] == 201
         for number in range(16):
-            assert cluster.request("PUT", f"/box/{number}", bytes(1 << 20))[0] == 201
+            assert cluster.request("PUT", f"/box/{number}", LARGE)[0] == 201
         usage = shutil.disk_usage(patient.root / "a")
         (patient.root / "a" / "other data").write_bytes(bytes(int(share * usage.total) - usage.used))
         patient.paths = [patient.root / "large"]
@@ -233,7 +227,6 @@ REPAIRS = {
     "lost link": ("status", "objstore drive replace", lost_link),
     "swapped drives": ("status", "restart the node with their paths", swapped_drives),
     "damaged copy": ("status", "objstore check", damaged_copy),
-    "wrong engine": ("status", "objstore engine", packed_objects_under_the_file_engine),
     "nearly full": ("status", "Add a drive", filled_to(0.92)),
     "full": ("status", "or add a drive", filled_to(0.992)),
     "drive gone": ("status", "objstore drive remove", absent_for_days(lambda it: shutil.rmtree(it.device_path("n2")))),

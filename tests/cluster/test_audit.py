@@ -6,16 +6,16 @@ import pytest
 
 from tests.cluster.test_replication import Disks
 from tests.support.cluster import Cluster, until
+from tests.support.planting import FILE_BODY
 
 pytestmark = pytest.mark.cluster
 
 PATIENCE_S = 120.0
-BODY = bytes(range(256)) * 40
 
 
 @pytest.fixture
 def cluster(tmp_path):
-    made = Cluster(tmp_path / "cluster", part_power=4, consistency="available", engine="files").init()
+    made = Cluster(tmp_path / "cluster", part_power=4, consistency="available").init()
     made.configure("object-replicator", "interval", 1, kind="object")
     made.configure("object-auditor", "interval", 1, kind="object")
     made.configure("object-auditor", "files_per_second", 0, kind="object")
@@ -52,7 +52,7 @@ DAMAGES = {each.__name__: each for each in (flip_a_bit, damage_the_metadata, cut
 def test_damaged_copies_are_set_aside_and_replaced_while_clients_read_on(cluster):
     disks = Disks(cluster)
     for name in DAMAGES:
-        assert cluster.request("PUT", f"/c/{name}", BODY)[0] == 201
+        assert cluster.request("PUT", f"/c/{name}", FILE_BODY)[0] == 201
     disks.wait_home(DAMAGES)
     for name, damage in DAMAGES.items():
         (path,) = disks.directory(disks.primaries(name)[0], name).glob("*.data")
@@ -62,10 +62,10 @@ def test_damaged_copies_are_set_aside_and_replaced_while_clients_read_on(cluster
         aside = cluster.device_path(node) / "quarantined" / "objects" / disks.digest(name).hex()
         until(aside.is_dir, f"{name} on {node} is in quarantine\n{cluster.logs()[-3000:]}", PATIENCE_S)
         status, _, body = cluster.request("GET", f"/c/{name}")
-        assert (status, body) == (200, BODY)
+        assert (status, body) == (200, FILE_BODY)
 
     def are_whole():
-        return all(disks.body(node, name) == BODY for name in DAMAGES for node in disks.primaries(name))
+        return all(disks.body(node, name) == FILE_BODY for name in DAMAGES for node in disks.primaries(name))
 
     until(are_whole, "every copy is whole again", PATIENCE_S)
     assert "quarantined to" in cluster.logs()
@@ -74,7 +74,7 @@ def test_damaged_copies_are_set_aside_and_replaced_while_clients_read_on(cluster
 @pytest.mark.long
 def test_an_auditor_whose_place_is_damaged_begins_anew(cluster):
     disks = Disks(cluster)
-    assert cluster.request("PUT", "/c/o", BODY)[0] == 201
+    assert cluster.request("PUT", "/c/o", FILE_BODY)[0] == 201
     disks.wait_home(["o"])
     node = disks.primaries("o")[0]
     cluster.kill_node(node)

@@ -196,7 +196,7 @@ def test_the_files_that_a_command_of_root_creates_belong_to_the_nodes_owner():
         ("env DRIVE aws", "env"),
         ("env aws", "env"),
         ("traffic DRIVE", "traffic"),
-        ("engine files --policy absent", "engine"),
+        ("config set absent=1", "config set"),
         ("server DRIVE --address no-port", "server"),
     ],
 )

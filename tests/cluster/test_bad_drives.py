@@ -35,10 +35,10 @@ _numbers = count()
 
 
 @contextmanager
-def running(root, engine):
+def running(root):
     """A machine with the drives root/drives/a to d, and some objects."""
     ports = PortBlock()
-    machine = Machine(root, 1, ports, None, reads_drives=True, engine=engine)
+    machine = Machine(root, 1, ports, None, reads_drives=True)
     machine.drives = [root / "drives" / name for name in "abcd"]
     try:
         for kind, daemons in DAEMONS.items():
@@ -54,15 +54,15 @@ def running(root, engine):
         ports.release()
 
 
-@pytest.fixture(scope="module", params=["packed", pytest.param("files", marks=pytest.mark.long)])
-def faulty(request, tmp_path_factory):
+@pytest.fixture(scope="module")
+def faulty(tmp_path_factory):
     """(machine, its drive on FUSE)"""
     root = tmp_path_factory.mktemp("faulty")
     with ExitStack() as stack:
         drive = stack.enter_context(FaultyDrive(root / "drives" / BAD, root / "backing"))
         for name in "bcd":
             stack.enter_context(Mount(root, root / "drives" / name, "tmpfs", 256 << 20))
-        yield stack.enter_context(running(root, request.param)), drive
+        yield stack.enter_context(running(root)), drive
 
 
 def expect(machine, status, method, path="", body=None, headers=None):
@@ -200,14 +200,13 @@ def test_no_event_loop_has_made_a_call_to_the_drive(faulty):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("engine", ["packed", "files"])
-def test_a_machine_goes_on_while_one_of_four_file_systems_is_frozen(tmp_path, engine):
+def test_a_machine_goes_on_while_one_of_four_file_systems_is_frozen(tmp_path):
     fsfreeze = programs({"fsfreeze": "util-linux"})["fsfreeze"]
     frozen = tmp_path / "drives" / BAD
     with ExitStack() as stack:
         for name in "abcd":
             stack.enter_context(Mount(tmp_path, tmp_path / "drives" / name, "ext4", 256 << 20))
-        machine = stack.enter_context(running(tmp_path, engine))
+        machine = stack.enter_context(running(tmp_path))
         subprocess.run([fsfreeze, "-f", frozen], check=True)
         try:
             missed = goes_on_without_the_drive(machine)

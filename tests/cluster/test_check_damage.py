@@ -3,7 +3,6 @@
 Each case has a bucket of its own in one cluster. All are planted first, so that a few checks serve all tests.
 """
 
-import itertools
 import os
 from pathlib import Path
 from types import SimpleNamespace
@@ -18,7 +17,6 @@ from tests.support.store_check import check_store, data_left, line_of
 
 pytestmark = pytest.mark.cluster
 REPLICATED = ("packed", "files")
-BOTH_FORMATS = ("native", "swift")
 
 
 class Case(NamedTuple):
@@ -30,24 +28,19 @@ class Case(NamedTuple):
     left: list
     key: str
     needs_reading: bool
-    has_swift_format: bool
 
 
 CASES = {}
 
 
-def case(found, *, left=None, policies=("packed",), key="key", needs_reading=False, formats=("native",)):
-    """Registers a function of a Bucket and the Drives. By default, a repair changes nothing.
-
-    formats: Those of the bucket's versions. The policy `files` has Swift's format in any case.
-    """
+def case(found, *, left=None, policies=("packed",), key="key", needs_reading=False):
+    """Registers a function of a Bucket and the Drives. By default, a repair changes nothing."""
 
     def register(plant):
-        for policy, version_format in itertools.product(policies, formats):
-            is_swift = version_format == "swift"
+        for policy in policies:
             remaining = found if left is None else left
-            name = f"{plant.__name__.replace('_', '-')}-{policy}" + "-swift" * is_swift
-            CASES[name] = Case(plant, policy, found.split(), remaining.split(), key, needs_reading, is_swift)
+            name = f"{plant.__name__.replace('_', '-')}-{policy}"
+            CASES[name] = Case(plant, policy, found.split(), remaining.split(), key, needs_reading)
         return plant
 
     return register
@@ -57,7 +50,6 @@ def case(found, *, left=None, policies=("packed",), key="key", needs_reading=Fal
 
 
 @case("", policies=POLICIES)
-@case("", policies=("packed", "coded"), formats=("swift",))
 def every_feature(bucket, drives):
     bucket.put("before é %41/")
     bucket.put("tagged")
@@ -127,6 +119,13 @@ def one_copy_corrupt(bucket, drives):
 @case("corrupt_copy", left="", policies=("packed", "coded"), needs_reading=True)
 def large_copy_corrupt(bucket, drives):
     bucket.put(body=BODY * 2000)
+    drives.corrupt(bucket.path(), 1)
+
+
+@case("corrupt_copy", left="", needs_reading=True)
+def small_file_corrupt(bucket, drives):
+    bucket.put()
+    drives.unpack(bucket.path())
     drives.corrupt(bucket.path(), 1)
 
 
@@ -203,9 +202,7 @@ def tombstones_lost(bucket, drives):
     bucket.ask("DELETE", "key")
     drives.lose(bucket.path(), 3)
     drives.store(bucket.path(), 0, drives.places()[:3])
-    for index, partition, hash_hex, place in drives.copies(bucket.path())[3:]:
-        for file in Path(place.path, f"objects-{index}", str(partition), hash_hex[-3:], hash_hex).iterdir():
-            file.unlink()
+    drives.remove(drives.copies(bucket.path())[3:])
 
 
 @case("missing_copy", left="", key="")
@@ -256,21 +253,14 @@ def bucket_deleted(bucket, drives):
 # References
 
 
-@case("lost", policies=("packed", "coded"), formats=BOTH_FORMATS)
+@case("lost", policies=("packed", "coded"))
 def old_version_lost(bucket, drives):
     bucket.keep_versions()
     first, _ = bucket.put(), bucket.put()
     drives.lose(bucket.version(first))
 
 
-@case("broken_reference", formats=("swift",))
-def current_version_erased(bucket, drives):
-    bucket.keep_versions()
-    drives.erase(bucket.version(bucket.put()))
-
-
 @case("broken_reference")
-@case("broken_reference broken_reference", formats=("swift",))  # The link is unreadable too.
 def shared_body_erased(bucket, drives):
     bucket.keep_versions()
     first, _ = bucket.put(body=BODY * 100), bucket.put()
@@ -278,7 +268,7 @@ def shared_body_erased(bucket, drives):
     drives.erase(bucket.version(first))
 
 
-@case("broken_reference", formats=BOTH_FORMATS)
+@case("broken_reference")
 def snapshot_version_erased(bucket, drives):
     bucket.keep_versions()
     first = bucket.put()
@@ -354,7 +344,7 @@ def class_body_leaked(bucket, drives):
     drives.erase(bucket.path())
 
 
-@case("unlisted", left="", formats=BOTH_FORMATS)
+@case("unlisted", left="")
 def parts_of_unlisted_version(bucket, drives):
     bucket.keep_versions()
     bucket.upload(server_side_encryption="AES256")
@@ -396,7 +386,6 @@ ESSENTIAL = (
     "old-version-lost-packed", "part-erased-coded",
     "nested-segment-corrupt-packed",
     "parts-leaked-packed", "parts-of-unlisted-version-packed", "parts-of-lost-manifest-packed",
-    "old-version-lost-packed-swift", "parts-of-unlisted-version-packed-swift",
 )  # fmt: skip
 with_all_cases = pytest.mark.parametrize("checked", [pytest.param("all", marks=pytest.mark.long)], indirect=True)
 with_any_cases = pytest.mark.parametrize(
@@ -413,10 +402,7 @@ def checked(request, tmp_path_factory):
     cluster.start("--no-daemons")
     try:
         drives, etc = Drives(cluster), cluster.directory.etc
-        buckets = {
-            name: Bucket(cluster, name, each.policy, has_swift_format=each.has_swift_format)
-            for name, each in cases.items()
-        }
+        buckets = {name: Bucket(cluster, name, each.policy) for name, each in cases.items()}
         for name, each in cases.items():
             each.plant(buckets[name], drives)
         for path in STRAYS:
@@ -493,19 +479,15 @@ def test_repair_removes_only_leaks(checked):
     def queued(report):
         return next(each["objects"] for each in report["space"] if each["use"] == "compaction")
 
-    # An upload has two parts. In Swift's layout, it also has a record.
-    sizes = {name: 2 + (each.policy == "files") if "parts" in name else 1 for name, each in checked.cases.items()}
-    leaked = sum(size for name, size in sizes.items() if "leaked" in name)
+    leaked = sum(2 if "parts" in name else 1 for name in checked.cases if "leaked" in name)  # An upload has two parts.
     assert queued(checked.after) - queued(checked.read) == leaked
 
 
 @with_any_cases
 def test_a_damaged_version_is_named_by_its_id(checked):
-    for name in ("old-version-lost-packed", "old-version-lost-packed-swift"):
-        (finding,) = findings_of(checked.read, name)
-        assert (
-            finding["version_id"] == checked.buckets[name].ask("GET", query="?versions").texts("Version/VersionId")[1]
-        )
+    name = "old-version-lost-packed"
+    (finding,) = findings_of(checked.read, name)
+    assert finding["version_id"] == checked.buckets[name].ask("GET", query="?versions").texts("Version/VersionId")[1]
 
 
 @with_any_cases

@@ -25,8 +25,8 @@ class Store:
     def __init__(self, cluster):
         self.cluster, self.drives, self.etc = cluster, Drives(cluster), cluster.directory.etc
 
-    def bucket(self, name="box", policy="packed", **options):
-        return Bucket(self.cluster, name, policy, **options)
+    def bucket(self, name="box", policy="packed"):
+        return Bucket(self.cluster, name, policy)
 
     def findings(self, **options):
         found = check_store(self.etc, **options)["findings"]
@@ -162,7 +162,7 @@ def test_a_post_that_has_vanished_from_all_drives_is_found_by_its_row(store):
     assert [each for each in store.findings(repairs=True) if not each[2]] == [("lost", "key", False)]
     assert [status_of(bucket, key) for key in ("key", "once", "intact")] == [503, 200, 200]
     assert "legal hold" in store.accept()["key"]
-    assert bucket.ask("GET", "key").body == BODY
+    assert bucket.ask("GET", "key").body == bucket.body
 
 
 def test_an_object_with_a_lost_part_is_given_up_with_it_but_its_other_parts_stay(store):
@@ -209,12 +209,11 @@ def test_an_acceptance_for_one_bucket_leaves_the_others(store):
 # Listings
 
 
-@pytest.mark.parametrize("has_swift_format", [False, True])
-def test_a_repair_rebuilds_a_bucket_and_its_hidden_listings_while_a_client_writes(store, has_swift_format):
-    bucket = store.bucket(has_swift_format=has_swift_format)
+def test_a_repair_rebuilds_a_bucket_and_its_hidden_listings_while_a_client_writes(store):
+    bucket = store.bucket()
     fill(bucket)
     before, policy = contents(bucket), bucket.ask("GET", query="?policy").body
-    for container in ("box", "\0uploads\0box", *["\0versions\0box"] * has_swift_format):
+    for container in ("box", "\0uploads\0box"):
         store.destroy(container)
     assert {kind for kind, *_ in store.findings()} == {"incomplete_listing"}
     assert status_of(bucket, "") == 503
@@ -302,9 +301,8 @@ def test_without_a_second_copy_an_operator_confirms_the_salvaged_settings(store,
     assert contents(bucket) == before and bucket.ask("GET", query="?policy").body == policy
 
 
-@pytest.mark.parametrize("has_swift_format", [False, True])
-def test_without_any_file_the_versioning_is_inferred(store, has_swift_format):
-    bucket = store.bucket(policy="coded", has_swift_format=has_swift_format)
+def test_without_any_file_the_versioning_is_inferred(store):
+    bucket = store.bucket(policy="coded")
     fill(bucket)
     before = contents(bucket)
     store.drives.lose_database("box")

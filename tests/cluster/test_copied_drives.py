@@ -38,11 +38,11 @@ def state_of(drive):
 class Store:
     """A stopped cluster with linked drives that hold these objects."""
 
-    def __init__(self, folder, layout, objects=OBJECTS, engine=""):
+    def __init__(self, folder, layout, objects=OBJECTS):
         count, policy = LAYOUTS[layout]
         self.drives = [folder / f"d{number}" for number in range(count)]
         self.cluster = Cluster(folder / "cluster", reads_drives=True)
-        words = ["--port", 0, "--part-power", 4, "--policy", policy, *(["--engine", engine] if engine else [])]
+        words = ["--port", 0, "--part-power", 4, "--policy", policy]
         code, _, error = objstore("init", self.root, *words, "--drives", *self.drives)
         assert code == 0, error
         with self.cluster:
@@ -78,11 +78,11 @@ def test_the_start_is_refused_if_too_few_drives_remain_and_the_originals_open(tm
         store.assert_serves()
 
 
-@pytest.mark.long_except("replicas--cp")
+@pytest.mark.long_except("replicas-cp")
 @pytest.mark.parametrize("command", [CP, TAR], ids=["cp", "tar"])
-@pytest.mark.parametrize(("layout", "engine"), [("replicas", ""), ("replicas", "files"), ("2+2", "")])
-def test_one_copied_drive_is_out_of_service_and_unchanged(tmp_path, layout, engine, command):
-    store = Store(tmp_path, layout, engine=engine)
+@pytest.mark.parametrize("layout", ["replicas", "2+2"])
+def test_one_copied_drive_is_out_of_service_and_unchanged(tmp_path, layout, command):
+    store = Store(tmp_path, layout)
     replace_with_copy(copy := store.drives[0], command)
     before = state_of(copy)
     with store.cluster:

@@ -8,17 +8,18 @@ import pytest
 from objstore.runtime.disk.sql import Connection
 from tests.support.final_check import ABSENT
 from tests.support.healing import started
+from tests.support.packed import LARGE
 
 pytestmark = pytest.mark.cluster
 
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory):
-    with started(tmp_path_factory.mktemp("check") / "c", engine="files") as scene:
+    with started(tmp_path_factory.mktemp("check") / "c") as scene:
         scene.ledger.container("c")
         for name in ("a", "b"):
-            scene.ledger.put("c", name, name.encode() * 100)
-        scene.ledger.large("c", "big", [b"x" * 70_000, b"yz"])
+            scene.ledger.put("c", name, name.encode() + LARGE)
+        scene.ledger.large("c", "big", [b"x" * 70_000, LARGE])
         scene.heal()
         yield scene
 

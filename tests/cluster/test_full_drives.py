@@ -34,7 +34,7 @@ VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConf
 class Site:
     """A cluster as `objstore up` creates it. With has_drives, DIR is not on a small file system."""
 
-    def __init__(self, stack, tmp_path, scheme, *, has_drives=False, kind="tmpfs", engine=""):
+    def __init__(self, stack, tmp_path, scheme, *, has_drives=False, kind="tmpfs"):
         names = "abcd" if has_drives else "a"
         size_bytes = (256 << 20) // len(names)
         self.points = [stack.enter_context(Mount(tmp_path, tmp_path / n, kind, size_bytes, 3000)).point for n in names]
@@ -47,7 +47,6 @@ class Site:
             reads_drives=True,
             combines_daemons=True,
             has_console=True,
-            engine=engine,
         )
         self.cluster.outside = tmp_path
         stack.callback(self.cluster.close)
@@ -149,7 +148,7 @@ def check_diagnosis(site):
         pytest.param("3", "blocks", {}, id="replicas-blocks"),
         pytest.param("3", "inodes", {}, id="replicas-inodes"),
         pytest.param("3", "blocks", {"has_drives": True, "kind": "ext4"}, id="replicas-blocks-ext4-drives"),
-        pytest.param("3", "blocks", {"kind": "ext4", "engine": "files"}, id="replicas-blocks-ext4-files"),
+        pytest.param("3", "blocks", {"kind": "ext4"}, id="replicas-blocks-ext4"),
         pytest.param("2+2", "blocks", {"has_drives": True}, id="erasure-blocks-drives"),
         pytest.param("2+2", "inodes", {"has_drives": True}, id="erasure-inodes-drives"),
     ],
@@ -254,15 +253,15 @@ def large_files(points):
 
 
 @pytest.mark.parametrize(
-    ("scheme", "engine", "reach_the_reserve"),
+    ("scheme", "reach_the_reserve"),
     [
-        pytest.param("3", "", fill_by_uploads, id="replicas-filled"),
-        pytest.param("3", "files", raise_the_reserve, id="replicas-raised-files"),
-        pytest.param("2+2", "", raise_the_reserve, id="erasure-raised"),
+        pytest.param("3", fill_by_uploads, id="replicas-filled"),
+        pytest.param("3", raise_the_reserve, id="replicas-raised"),
+        pytest.param("2+2", raise_the_reserve, id="erasure-raised"),
     ],
 )
-def test_every_kind_of_deletion_works_at_the_reserve(tmp_path, scheme, engine, reach_the_reserve):
-    with site_in(tmp_path, scheme, has_drives=True, engine=engine) as site, Webhook() as hook:
+def test_every_kind_of_deletion_works_at_the_reserve(tmp_path, scheme, reach_the_reserve):
+    with site_in(tmp_path, scheme, has_drives=True) as site, Webhook() as hook:
         for daemon in ("container-lifecycle", "container-notifier", "object-expirer"):
             site.cluster.configure(daemon, "interval", 2, kind=daemon.partition("-")[0])
         site.cluster.start()

@@ -1,10 +1,13 @@
 """A proxy reads small objects directly from its own node's drives (peers/local/objects.py), and requests all others."""
 
+from contextlib import closing
+
 import pytest
 
 from objstore.runtime.disk.cached_fs import CachedFs
 from tests.support.cluster import Cluster
 from tests.support.packed import LARGE
+from tests.support.planting import Drives
 
 pytestmark = [
     pytest.mark.cluster,
@@ -12,11 +15,12 @@ pytestmark = [
 ]
 
 
-@pytest.fixture(scope="module", params=["packed", "files"])
-def cluster(tmp_path_factory, request):
-    cluster = Cluster(tmp_path_factory.mktemp("local") / "cluster", reads_drives=True, engine=request.param)
+@pytest.fixture
+def cluster(tmp_path):
+    cluster = Cluster(tmp_path / "cluster", reads_drives=True)
     cluster.separate_servers()
-    with cluster:
+    cluster.wait_for_slow_nodes()
+    with closing(cluster.start("--no-daemons")):
         yield cluster
 
 
@@ -31,11 +35,14 @@ def test_small_objects_are_read_while_no_object_server_answers(cluster):
     assert ask("PUT", "/small", b"old").status == 201
     assert ask("PUT", "/small", b"new", **{"X-Object-Meta-Colour": "blue"}).status == 201
     assert ask("PUT", "/large", LARGE).status == 201
+    assert ask("PUT", "/file", b"of an old store").status == 201
+    Drives(cluster).unpack("c/file")
     stopped = cluster.freeze(None, "object-server")
     assert stopped
     try:
         found = ask("GET", "/small")
         assert (found.status, found.body, found.header("x-object-meta-colour")) == (200, b"new", "blue")
+        assert ask("GET", "/file").body == b"of an old store"
         head = ask("HEAD", "/large")
         assert (head.status, head.header("content-length")) == (200, str(len(LARGE)))
     finally:

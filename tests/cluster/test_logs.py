@@ -54,15 +54,14 @@ def following(tmp_path, *words):
         process.wait()
 
 
-@pytest.mark.parametrize("stored_format", [None, 4], ids=["native versions", "versions in Swift's format"])
-def test_a_client_request_is_one_line_and_its_steps_are_at_the_debug_level(tmp_path, stored_format):
+def test_a_client_request_is_one_line_and_its_steps_are_at_the_debug_level(tmp_path):
     def put_and_copy(key):
         assert s3(cluster).put(f"/box/{key}", b"data").status == 200
         assert s3(cluster).put(f"/box/copy-of-{key}", headers={"x-amz-copy-source": f"/box/{key}"}).status == 200
         until(lambda: f"PUT /box/copy-of-{key} " in cluster.logs(), "the last request is logged")
         return [each["level"] for each in lines(cluster.directory.root, "--text", key)]
 
-    cluster = Cluster(tmp_path, nodes=1, replicas=1, stored_format=stored_format)
+    cluster = Cluster(tmp_path, nodes=1, replicas=1)
     cluster.add_user("ann:user", KEY, ".admin")
     with cluster:
         assert s3(cluster).put("/box").status == s3(cluster).put("/box?versioning", VERSIONING).status == 200

@@ -1,4 +1,4 @@
-"""A cluster of real processes works on the memory engine, so nothing outside the file engine depends on its layout."""
+"""A cluster of real processes works on the memory engine, so only the packed engine depends on its layout."""
 
 import pytest
 

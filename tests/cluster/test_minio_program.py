@@ -124,8 +124,6 @@ def test_a_specific_address_or_the_setting_keeps_ipv6_closed(tmp_path):
     with Container("objstore", tmp_path) as ours:
         with ours.running("server", tmp_path / "data"):
             assert is_closed()
-            # Release 0.5 would not start with the key.
-            assert not [file for file in tmp_path.rglob("*.conf") if "\ndual_stack" in file.read_text()]
             assert objstore("config", "set", tmp_path / "data", "proxy-server.dual_stack=no")[0] == 0
         with ours.running("server", tmp_path / "data", host=""):
             assert is_closed()

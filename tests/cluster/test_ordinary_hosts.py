@@ -130,17 +130,6 @@ def test_mergerfs_without_a_cache_is_refused_as_a_further_drive(tmp_path):
 
 @as_root
 @pytest.mark.long
-def test_mergerfs_without_a_cache_serves_the_file_engine(tmp_path):
-    with (
-        mergerfs(tmp_path, "cache.files=off") as pool,
-        Cluster(pool / "c", nodes=1, replicas=1, engine="files") as cluster,
-    ):
-        assert cluster.request("PUT", "/c")[0] == cluster.request("PUT", "/c/o", BODIES["large"])[0] == 201
-        assert cluster.request("GET", "/c/o")[2] == BODIES["large"]
-
-
-@as_root
-@pytest.mark.long
 def test_ntfs_serves_with_a_warning_about_its_modes(container, tmp_path):
     with open(image := tmp_path / "image", "wb") as file:
         file.truncate(512 << 20)

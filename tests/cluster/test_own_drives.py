@@ -10,10 +10,10 @@ from objstore.cluster.health.preflight import ring_problems
 from objstore.cluster.local.servers import read_servers
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
-from tests.cluster.test_engine_conversion import wait_until_healthy
-from tests.cluster.test_policies import COLD, command, hurry
+from tests.cluster.test_policies import COLD, command, hurry, wait_until_healthy
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.machines import Machines
+from tests.support.packed import LARGE
 
 pytestmark = pytest.mark.cluster
 
@@ -114,18 +114,18 @@ def test_objects_are_stored_and_repaired_on_their_own_drives(tmp_path):
     cluster = Cluster(tmp_path, nodes=3, part_power=4)
     hurry(cluster)
     with cluster:
-        command(cluster, "policy", "add", "cold:3:files", "--own-drives", "h1", "--yes")
+        command(cluster, "policy", "add", "cold:3", "--own-drives", "h1", "--yes")
         for name, headers in ("/hot", {}), ("/cold", COLD):
             assert cluster.request("PUT", name, headers=headers)[0] == 201
-            assert cluster.request("PUT", f"{name}/o", b"data")[0] == 201
-        until(lambda: holders(cluster, "n1", "objects-1") == {"h1"}, "n1 has the object")
+            assert cluster.request("PUT", f"{name}/o", LARGE)[0] == 201
+        until(lambda: holders(cluster, "n1", "objects-1/[0-9]*") == {"h1"}, "n1 has the object")
         assert until(lambda: holders(cluster, "n1", "containers"), "n1 has built the databases") == {"d1"}
         until(lambda: objstore("status", tmp_path)[0] == 0, "the cluster is healthy", 120, 2)
         shutil.rmtree(cluster.device_path("n1", "h1"))
         command(cluster, "drive", "replace", "n1", "h1", "--yes")
-        until(lambda: holders(cluster, "n1", "objects-1") == {"h1"}, "the new drive has the object", 120, 1)
+        until(lambda: holders(cluster, "n1", "objects-1/[0-9]*") == {"h1"}, "the new drive has the object", 120, 1)
         until(lambda: objstore("status", tmp_path)[0] == 0, "the cluster is healthy again", 120, 2)
-        assert cluster.request("GET", "/cold/o")[::2] == (200, b"data")
+        assert cluster.request("GET", "/cold/o")[::2] == (200, LARGE)
 
 
 @pytest.mark.long
@@ -139,10 +139,10 @@ def test_any_machine_gives_a_policy_drives_of_all_machines(tmp_path):
         command(second, "policy", "add", "cold:3", "--own-drives", "h1", "--class", "COLD", "--yes")
         assert all("storage_classes = COLD" in each.directory.swift_conf.read_text() for each in machines.all)
         assert third.request("PUT", "/cold", headers=COLD)[0] == 201
-        assert third.request("PUT", "/cold/o", b"data")[0] == 201
+        assert third.request("PUT", "/cold/o", LARGE)[0] == 201
         third.stop()
         third.start()
         wait_until_healthy(machines)
-        assert first.request("GET", "/cold/o")[::2] == (200, b"data")
+        assert first.request("GET", "/cold/o")[::2] == (200, LARGE)
         assert drives(first.directory.root, "object-1") == ["h1"] * 3
         assert "h1" not in drives(first.directory.root, "container")

@@ -12,7 +12,6 @@ import pytest
 
 from objstore.account.passes.uploads import ROTATION_S
 from objstore.core.uploads import hidden_container
-from objstore.core.version_names import versions_container
 from objstore.db.maintenance.check import names_in
 from objstore.runtime.clock import SystemClock
 from objstore.wire.container_change import confirmed
@@ -25,17 +24,15 @@ pytestmark = pytest.mark.cluster
 
 SOON, AFTER_A_WEEK, NEVER = "soon", "after a week", "never"
 CASES = {}
-FORMS = {"native": ("packed", False), "links": ("packed", True), "coded": ("coded", False), "files": ("files", True)}
-"""The policy, and whether versions have Swift's format. Only `files` has uploads with a completion record."""
-ESSENTIAL = ("native", "files")
+POLICIES = ("packed", "coded")
 
 
-def case(deleted, *forms, **exceptions):
+def case(deleted):
     """Registers a function that stores an upload, damages something, and returns the upload's id."""
 
     def register(plant):
-        for form in forms or FORMS:
-            CASES[f"{plant.__name__.replace('_', '-')}-{form}"] = plant, form, exceptions.get(form, deleted)
+        for policy in POLICIES:
+            CASES[f"{plant.__name__.replace('_', '-')}-{policy}"] = plant, policy, deleted
 
     return register
 
@@ -80,7 +77,7 @@ def expired(bucket, drives):
     return upload
 
 
-@case(SOON, links=NEVER)
+@case(SOON)
 def expired_version(bucket, drives):
     upload, version = old_version(bucket)
     drives.change(bucket.version(version), "DELETE")
@@ -174,22 +171,7 @@ def damaged_parameter(bucket, drives):
     return upload
 
 
-@case(NEVER, "links", "files")
-def lost_versions_container(bucket, drives):
-    upload, _ = old_version(bucket)
-    drives.lose_database(versions_container(bucket.name))
-    return upload
-
-
-@case(NEVER, "files")
-def damaged_key_of_the_record(bucket, drives):
-    upload = bucket.upload()
-    bucket.put("kez")
-    edit_rows(drives, hidden_container(bucket.name), b"\0done\0key", b"\0done\0kez")
-    return upload
-
-
-@case(NEVER, "native", "coded")
+@case(NEVER)
 def released_although_an_unlisted_version_shares_them(bucket, drives):
     upload, version = old_version(bucket)
     bucket.restore(version)
@@ -220,9 +202,9 @@ def swept(request, tmp_path_factory):
     cluster.start("--no-daemons")
     try:
         drives, parts = Drives(cluster), {}
-        for name, (plant, form, _) in CASES.items():
-            if request.param == "all" or form in ESSENTIAL:
-                bucket = Bucket(cluster, name, FORMS[form][0], has_swift_format=FORMS[form][1])
+        for name, (plant, policy, _) in CASES.items():
+            if request.param == "all" or policy == "packed":
+                bucket = Bucket(cluster, name, policy)
                 parts[name] = bucket.part(plant(bucket, drives))
         listed = "SELECT name FROM container"
         wanted = {(hidden_container(name),) for name in parts}
@@ -254,5 +236,5 @@ def test_parts_are_deleted_only_with_proof(swept):
 
 @with_any_cases
 def test_the_log_names_each_bucket_that_is_lost(swept):
-    assert "bucket='lost-bucket-native': no upload is removed" in swept.log
-    assert "bucket='intact-native'" not in swept.log
+    assert "bucket='lost-bucket-packed': no upload is removed" in swept.log
+    assert "bucket='intact-packed'" not in swept.log

@@ -8,17 +8,23 @@ from contextlib import ExitStack
 import pytest
 
 from objstore.ring.formats.ring_file import load
-from tests.cluster.test_engine_conversion import Client, wait_until_healthy, working
 from tests.cluster.test_metrics import samples, sum_of
 from tests.cluster.test_readiness import READABLE, WRITABLE, statuses
+from tests.support.busy_clients import Client, working
 from tests.support.cluster import STORAGE_KINDS, Cluster, objstore, until
 from tests.support.disks import own_disks
+from tests.support.health import is_in_sync
 from tests.support.machines import Machines
 from tests.support.mounts import Mount
 
 pytestmark = pytest.mark.cluster
 
 COLD = {"X-Storage-Policy": "cold"}
+
+
+def wait_until_healthy(machines):
+    for machine in machines.all:
+        until(lambda: is_in_sync(machine), "the cluster is healthy", 240, 1)  # noqa: B023
 
 
 def command(cluster, name, action, *words):

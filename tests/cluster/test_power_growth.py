@@ -29,7 +29,7 @@ def client_of(cluster):
     client = Load(Signer(pair["id"], pair["secret"]))
     until(lambda: s3(cluster, client.signer, "PUT", "/bucket")[0] == 200, "the key works", poll_s=0.5)
     for number in range(30):
-        client.stored[f"old{number:02}"] = body = b"%d" % number * (100_000 if number % 5 == 0 else 1)
+        client.stored[f"old{number:02}"] = body = b"%d" % number * (1_100_000 if number % 5 == 0 else 1)
         client.expect(200, cluster, "PUT", f"/bucket/old{number:02}", body)
     return client
 
@@ -46,9 +46,8 @@ def misplaced_databases(drive):
 
 
 @pytest.mark.parametrize("policy", ["main:3", "main:2+2"])
-@pytest.mark.parametrize("engine", ["packed", "files"])
-def test_one_machine_is_killed_in_every_state_while_a_node_stays_down(tmp_path, engine, policy):
-    cluster = Cluster(tmp_path / "c", part_power=3, policies=[policy], engine=engine).init()
+def test_one_machine_is_killed_in_every_state_while_a_node_stays_down(tmp_path, policy):
+    cluster = Cluster(tmp_path / "c", part_power=3, policies=[policy]).init()
     cluster.name = "the proxy"
     for kind in KINDS:
         cluster.configure(f"{kind}-replicator", "interval", 3, kind=kind)

@@ -29,11 +29,7 @@ class LaterSite(OneDirectory):
         return Rounds([Part(self.cluster.directory.root, tuple(nodes), tuple(with_clock(self.ahead_s)))])
 
 
-@pytest.mark.parametrize(
-    "options",
-    [{"engine": "packed"}, {"engine": "files"}, {"nodes": 5, "policies": ("cold:2+2",)}],
-    ids=["packed", "files", "2+2"],
-)
+@pytest.mark.parametrize("options", [{}, {"nodes": 5, "policies": ("cold:2+2",)}], ids=["replicas", "2+2"])
 def test_deletions_wait_for_a_node_that_is_away_for_a_month(tmp_path, options):
     with closing(prepared(tmp_path / "c", **options)) as cluster:
         cluster.wait_for_slow_nodes()

@@ -1,4 +1,4 @@
-"""objstore rescue on the drives of a real cluster, which has a policy for each engine and kind of redundancy."""
+"""objstore rescue on the drives of a real cluster, which has a policy for each kind of redundancy."""
 
 import json
 import random
@@ -16,8 +16,9 @@ from tests.s3.signing import Signer, sha256
 from tests.support.bit_rot import flip_bit
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.drive_objects import DriveObjects
+from tests.support.planting import Drives
 
-POLICIES = {"packed": "4:packed", "files": "4:files", "ec-packed": "2+2:packed", "ec-files": "2+2:files"}
+POLICIES = {"replicated": "4", "coded": "2+2"}
 LARGE = random.Random(1).randbytes(2_200_000)
 STORED = {"empty": b"", "dir/small": b"small", "large": LARGE, "overwritten": b"new", "ü ?%": b"name"}
 JOINED = {"static": b"mal" + LARGE[5:1_500_000] + b"data", "dynamic": b"small", "link": b"small", "nested": b"alsmall"}
@@ -92,8 +93,10 @@ def original(tmp_path_factory):
         def counts(index):
             return {len(DriveObjects(root / name / LINKED_DATA, index).all()) for name in "abcd"}
 
-        until(lambda: all(len(counts(index)) == 1 for index in range(4)), "every drive has every object")
+        until(lambda: all(len(counts(index)) == 1 for index in range(2)), "every drive has every object")
         cluster.stop()
+        for name in ("empty", "ü ?%"):
+            Drives(cluster).unpack(f"replicated/{name}")
     finally:
         cluster.close()
     shutil.rmtree(root / "dir")
@@ -143,9 +146,9 @@ def test_what_is_skipped_is_reported(original, tmp_path):
     assert code == 1 and f"not copied: {len(skipped)}" in output
     assert skipped.pop("AUTH_admin/secret/encrypted") == "it is encrypted"
     names = {*STORED, *JOINED} - {"empty"}
-    assert set(skipped) == {f"AUTH_admin/{bucket}/{name}" for bucket in ("ec-packed", "ec-files") for name in names}
+    assert set(skipped) == {f"AUTH_admin/coded/{name}" for name in names}
     assert all("too few fragments" in reason for reason in skipped.values())
-    assert files_in(tmp_path / "out" / "AUTH_admin" / "ec-files") == {"empty": b""}
+    assert files_in(tmp_path / "out" / "AUTH_admin" / "coded") == {"empty": b""}
 
 
 def test_versions(original, tmp_path):
@@ -181,11 +184,11 @@ def test_hostile_names_neither_escape_nor_collide(original, tmp_path):
 
 def test_two_names_for_one_file_do_not_overwrite_each_other(original, tmp_path):
     """A hard link stands for a file system that ignores case."""
-    bucket = tmp_path / "out" / "AUTH_admin" / "files"
-    rescue(tmp_path / "out", original, "a", "--bucket", "files")
+    bucket = tmp_path / "out" / "AUTH_admin" / "replicated"
+    rescue(tmp_path / "out", original, "a", "--bucket", "replicated")
     (bucket / "overwritten").unlink()
     (bucket / "overwritten").hardlink_to(bucket / "large")
-    (line,) = rescue(tmp_path / "out", original, "a", "--bucket", "files")[2]
+    (line,) = rescue(tmp_path / "out", original, "a", "--bucket", "replicated")[2]
     assert (tmp_path / "out" / line["file"]).read_bytes() == b"new" and (bucket / "large").read_bytes() == LARGE
 
 

@@ -83,23 +83,6 @@ def test_two_databases_of_a_container_are_lost_or_damaged_one_after_the_other(sc
 
 
 @pytest.mark.long
-def test_rows_that_were_not_merged_yet_are_garbage(scene):
-    """A .pending of another program, or of a disk that lost its mind: what is in the database stays."""
-    fill(scene, "pending")
-    scene.heal()
-    for file, content in zip(
-        databases(scene, "container", "pending"),
-        (b"\xff" * 4096, b":" * 100, b":gAJjb3MKc3lzdGVtCi4="),
-        strict=True,
-    ):
-        file.with_name(f"{file.name}.pending").write_bytes(content)
-        scene.ledger.put("pending", f"after{len(content)}", b"after")
-        scene.heal()  # Two replicas that have lost rows at once would need an operator.
-    scene.ledger.delete("pending", "o01")
-    scene.heal()
-
-
-@pytest.mark.long
 def test_the_database_of_another_container_lies_in_its_place(scene, cluster):
     """As after a careless restore: its rows go nowhere else."""
     fill(scene, "mine", 5)

@@ -18,7 +18,7 @@ BODY = bytes(range(256)) * 1200
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory):
-    with started(tmp_path_factory.mktemp("disks") / "c", engine="files") as scene:
+    with started(tmp_path_factory.mktemp("disks") / "c") as scene:
         yield scene
 
 
@@ -28,9 +28,10 @@ def cluster(scene):
 
 
 def fill(scene, container, count=8):
+    """Every fourth object is a file, and the others are packed."""
     scene.ledger.container(container)
     for number in range(count):
-        scene.ledger.put(container, f"o{number}", BODY[: number * 40_000])
+        scene.ledger.put(container, f"o{number}", LARGE if number % 4 == 1 else BODY[: number * 40_000])
 
 
 def file_of(scene, container, name, position=0):
@@ -128,7 +129,7 @@ SPOILT = (spoil_by_a_flipped_byte, spoil_by_cutting, spoil_by_emptying, spoil_me
 def test_copies_rot_in_every_way_and_a_node_is_away_as_well(scene, cluster):
     fill(scene, "rot")
     for spoil in SPOILT:
-        scene.ledger.put("rot", spoil.__name__, BODY)
+        scene.ledger.put("rot", spoil.__name__, LARGE)
     scene.heal()
     with cluster.killed("n4"):
         for spoil in SPOILT:
@@ -137,7 +138,7 @@ def test_copies_rot_in_every_way_and_a_node_is_away_as_well(scene, cluster):
         scene.ledger.put("rot", "o0", b"meanwhile")
         for spoil in SPOILT:
             status, _, body = cluster.request("GET", f"/rot/{spoil.__name__}")
-            assert (status, body) == (200, BODY), spoil.__name__
+            assert (status, body) == (200, LARGE), spoil.__name__
     scene.heal()
     assert len(scene.site.disks().quarantined()) >= len(SPOILT) - 1
 

@@ -17,6 +17,7 @@ from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, like_a_newcomers, until
 from tests.support.cluster_pair import new_bucket
+from tests.support.packed import LARGE
 
 NODE_TIMEOUT_S = 2
 STOP_S = 2.2
@@ -146,11 +147,11 @@ def test_no_deletion_fails_beside_busy_loops_and_a_rebuild(cluster, client):
 
 
 def test_a_write_succeeds_although_every_container_server_misses_the_timeout_for_rows(tmp_path):
-    cluster = Cluster(tmp_path, nodes=1, replicas=1, engine="files")
+    cluster = Cluster(tmp_path, nodes=1, replicas=1)
     cluster.configure("app:object-server", "container_update_timeout", 0.000001, kind="object")
     with cluster:
         assert cluster.request("PUT", "/c")[0] == 201
-        assert cluster.request("PUT", "/c/o", b"body")[0] == 201
+        assert cluster.request("PUT", "/c/o", LARGE)[0] == 201
         assert cluster.request("GET", "/c")[2] == b"o\n"
 
 

@@ -20,35 +20,32 @@ SECONDS_OF_READS = 30
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("engine", ["packed", "files"])
-def test_nothing_is_lost_while_clients_and_faults_meet(tmp_path, engine):
-    outcome = soak_on_loopback(tmp_path, SECONDS, random.randrange(1 << 32), engine=engine)
+def test_nothing_is_lost_while_clients_and_faults_meet(tmp_path):
+    outcome = soak_on_loopback(tmp_path, SECONDS, random.randrange(1 << 32))
     assert outcome.problems == [], outcome.report
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("engine", ["packed", "files"])
-def test_no_read_misses_an_acknowledged_write_while_links_are_cut_and_nodes_hurt(tmp_path, engine):
+def test_no_read_misses_an_acknowledged_write_while_links_are_cut_and_nodes_hurt(tmp_path):
     if reason := why_not():
         pytest.skip(reason)
-    outcome = judge_reads(tmp_path, SECONDS_OF_READS, random.randrange(1 << 32), engine=engine)
+    outcome = judge_reads(tmp_path, SECONDS_OF_READS, random.randrange(1 << 32))
     assert outcome.problems == [], outcome.report
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("engine", "changes_drives"), [("packed", True), ("files", False)])
-def test_no_erasure_coded_object_is_lost_while_clients_and_faults_meet(tmp_path, engine, changes_drives):
+@pytest.mark.parametrize("changes_drives", [True, False])
+def test_no_erasure_coded_object_is_lost_while_clients_and_faults_meet(tmp_path, changes_drives):
     seed = random.randrange(1 << 32)
-    outcome = soak_on_loopback(tmp_path, SECONDS, seed, engine=engine, scheme="2+2", changes_drives=changes_drives)
+    outcome = soak_on_loopback(tmp_path, SECONDS, seed, scheme="2+2", changes_drives=changes_drives)
     assert outcome.problems == [], outcome.report
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("engine", ["packed", "files"])
-def test_no_read_of_an_erasure_coded_object_misses_an_acknowledged_write(tmp_path, engine):
+def test_no_read_of_an_erasure_coded_object_misses_an_acknowledged_write(tmp_path):
     if reason := why_not():
         pytest.skip(reason)
-    outcome = judge_reads(tmp_path, SECONDS, random.randrange(1 << 32), engine=engine, scheme="2+2")
+    outcome = judge_reads(tmp_path, SECONDS, random.randrange(1 << 32), scheme="2+2")
     assert outcome.problems == [], outcome.report
 
 

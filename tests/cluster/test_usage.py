@@ -100,14 +100,6 @@ def test_a_multipart_version_has_its_real_size(bucket):
     bucket.check(2 * SIZE, listed_count=1, account_count=1)
 
 
-def test_a_multipart_version_in_swifts_format_has_its_real_size(bucket):
-    assert bucket.s3.ask("PUT", f"/{bucket.name}?versioning", VERSIONING).status == 200
-    assert bucket.command("bucket", "convert", bucket.name, "--to", "swift")["format"] == "swift"
-    bucket.upload()
-    # As in Swift, the account counts the container of versions, and the link to the current version as an object.
-    bucket.check(SIZE, listed_count=1, account_count=2, container_count=2)
-
-
 def test_a_multipart_object_fits_a_quota_of_its_size_and_frees_it_when_replaced(bucket):
     quotas = {"X-Container-Meta-Quota-Bytes": str(SIZE), "X-Container-Meta-Quota-Count": "1"}
     assert bucket.swift("POST", f"/{bucket.name}", headers=quotas)[0] == 204

@@ -2,7 +2,7 @@
 
     pytest tests/functional                                    starts what `objstore up` creates, with two policies
     pytest tests/functional --auth-url http://host:8080/auth/v1.0 --swift-users users.toml
-    pytest tests/functional --engine memory                    the tests that share the cluster, on the memory engine
+    pytest tests/functional --memory-engine                    the tests that share the cluster, on the memory engine
     pytest tests/functional --erasure 2+2                      the same tests, on erasure-coded policies
 
 users.toml names who does what, each as `name = ["account:user", "key"]`: owner (of an account), member (of the same,
@@ -36,7 +36,7 @@ def pytest_addoption(parser):
 
 def pytest_collection_modifyitems(config, items):
     """Tests that start their own servers do not use these options, so such a run leaves them out."""
-    if any(map(config.getoption, ("--engine", "--erasure", "--shard-size"))):
+    if any(map(config.getoption, ("--memory-engine", "--erasure", "--shard-size"))):
         here = Path(__file__).parent
         items[:] = [item for item in items if "our_cluster" in item.fixturenames or here not in item.path.parents]
 
@@ -47,13 +47,10 @@ def our_cluster(request, tmp_path_factory):
     if request.config.getoption("--auth-url", default=None) is not None:
         yield None
         return
-    engine, scheme = request.config.getoption("--engine"), request.config.getoption("--erasure")
-    is_in_memory = engine == "memory"
+    is_in_memory, scheme = request.config.getoption("--memory-engine"), request.config.getoption("--erasure")
     options = ["--policy", f"gold:{scheme or 3}", "--policy", f"silver:{scheme or 3}"]
     if scheme:
         options += ["--nodes", node_count(scheme)]
-    if engine and not is_in_memory:
-        options += ["--engine", engine]
     cluster = like_a_newcomers(tmp_path_factory.mktemp("functional") / "cluster", *options)
     for name, key, group in USERS.values():
         cluster.add_user(name, key, *([group] if group else []))

@@ -16,20 +16,20 @@ from tests.support.cluster import Cluster
 from tests.support.quiet_daemons import quiet_daemons
 
 CASES = load_folder(Path(__file__).parents[1] / "vectors" / "http")
-NATIVE_DIFFERENCES = {
+_VERSION_DIFFERENCES = {
     "ov-enable": {4: "the account has no hidden container"},
     "ov-expiry": {2: "a HEAD shows X-Delete-At"},
     "ov-list-vmarker-null": {7: "is_latest does not depend on the marker"},
     "ov-restore": dict.fromkeys((3, 4, 5), "the restore adds a version"),
     "ov-symlink-get": dict.fromkeys((2, 3), "the current version is not a symlink"),
 }
-"""The steps in which the native format differs, as doc/s3-versions.md states. Only their status is compared."""
-_SCOPE = load_scope()
-_NATIVE_SCOPE = replace(
-    _SCOPE,
+"""The steps in which versions differ from Swift's, as doc/s3-versions.md states. Only their status is compared."""
+_GENERAL_SCOPE = load_scope()
+_SCOPE = replace(
+    _GENERAL_SCOPE,
     status_only={
-        name: {**_SCOPE.status_only.get(name, {}), **NATIVE_DIFFERENCES.get(name, {})}
-        for name in (*_SCOPE.status_only, *NATIVE_DIFFERENCES)
+        name: {**_GENERAL_SCOPE.status_only.get(name, {}), **_VERSION_DIFFERENCES.get(name, {})}
+        for name in (*_GENERAL_SCOPE.status_only, *_VERSION_DIFFERENCES)
     },
 )
 # The policies of the recorded cluster. ec42 has replicas here, because the cluster has too few drives for 4+2.
@@ -66,9 +66,9 @@ def running(cluster: Cluster) -> Iterator[Target]:
         yield target
 
 
-def play(case: Case, target: Target, *, is_native: bool = True) -> None:
+def play(case: Case, target: Target) -> None:
     """Fails where the answers differ from the recorded ones; skips what is not in scope, with the reason."""
-    result = run_case(case, target, _NATIVE_SCOPE if is_native else _SCOPE)
+    result = run_case(case, target, _SCOPE)
     if result.skipped:
         pytest.skip(result.skipped)
     assert result.passed, result.report()

@@ -61,25 +61,6 @@ def test_settings_apply_to_s3_clients(commands, s3, bucket):
     assert s3("PUT", f"/{bucket}/big", b"x" * 2000)[0] == 200
 
 
-def test_show_and_list_tell_the_format_of_versions(commands, bucket, request):
-    if request.config.getoption("--engine") not in ("", "packed"):
-        pytest.skip("only the packed engine has the native format")
-
-    def shown():
-        (row,) = (each for each in json.loads(commands.ok("bucket", "list", "--json")) if each["name"] == bucket)
-        (line,) = (each for each in commands.ok("bucket", "list").splitlines() if bucket in each)
-        fields = dict(each.partition("  ")[::2] for each in commands.ok("bucket", "show", bucket).splitlines())
-        assert json.loads(commands.ok("bucket", "show", bucket, "--json"))["version_format"] == row["version_format"]
-        return row["version_format"], line.partition(bucket)[2].strip(), fields.get("versions", "").strip()
-
-    assert shown() == (None, "", "")
-    commands.ok("bucket", "set", bucket, "--versioning")
-    assert shown() == ("native", "", "native format")
-    commands.ok("bucket", "convert", bucket, "--to", "swift")
-    commands.ok("bucket", "set", bucket, "--versioning", "off")
-    assert shown() == ("swift", "versions: Swift's format (old)", "Swift's format (old)")
-
-
 def test_the_default_encryption_is_set_and_removed(commands, s3, bucket):
     for value, shown in (("AES256", "on"), ("kms:alias/aws/s3", "kms:alias/aws/s3"), ("none", "off")):
         assert json.loads(commands.ok("bucket", "set", bucket, "--encryption", value, "--json"))["encryption"] == shown

@@ -91,8 +91,7 @@ def test_who_may_write_and_not_read_has_them_judged(owner, swift, kind, containe
     owner.post(container, headers={"X-Container-Write": swift.member.name})
     etag = store(owner, container)
     # With versions, a link is judged by what it leads to, which is not for this client to know.
-    has_swifts_format = "version-id" in owner.head(f"{container}/o?symlink=get").headers.get("x-symlink-target", "")
-    expected = (403 if has_swifts_format else 412, 403) if kind == "versions" and store is link else (412, 201)
+    expected = (412, 403) if kind == "versions" and store is link else (412, 201)
     write = swift.member.put
     assert write(container, "o", headers={"If-None-Match": "*"}, body=b"new").status == expected[0]
     assert write(container, "o", headers={"If-Match": etag}, body=b"new").status == expected[1]

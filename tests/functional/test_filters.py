@@ -1,7 +1,7 @@
 """The optional filters, alone and in combination, in an encrypting cluster that has them all.
 
-Operator-only settings (read-only, account rate limits) are set as operator tools set them, on the storage servers that
-/endpoints names. tests/unit/middleware covers unusual input to these filters.
+Operator-only settings (read-only, account rate limits) are set on the storage servers that /endpoints names.
+tests/unit/middleware covers unusual input to these filters.
 """
 
 import hmac
@@ -60,7 +60,6 @@ def cluster(tmp_path_factory):
     for name, key, group in USERS.values():
         made.add_user(name, key, *([group] if group else []))
     configure(made)
-    made.configure_cluster("objstore", "unauthenticated_hosts", "127.0.0.1")
     with made:
         yield made
 
@@ -88,24 +87,21 @@ def endpoints(swift, path):
     return answer.json
 
 
-def set_by_operator(swift, path, name, value):
+def set_by_operator(cluster, swift, path, name, value):
     """System metadata of the account ('') or of a container ('/name'), on every server of it."""
     kind = "Container" if path else "Account"
     for url in endpoints(swift, path)["endpoints"]:
         parts = urlsplit(url)
-        connection = http.client.HTTPConnection(parts.hostname, parts.port, timeout=60)
         headers = {"X-Timestamp": f"{time.time():.5f}", f"X-{kind}-Sysmeta-{name}": value}
-        connection.request("POST", parts.path, headers=headers)
-        assert connection.getresponse().status == 204
-        connection.close()
+        assert cluster.ask("POST", parts.path, headers, address=(parts.hostname, parts.port)).status == 204
 
 
 @pytest.fixture
-def frozen(swift, owner):
+def frozen(cluster, swift, owner):
     """A container with an object `o` that may only be read."""
     name = owner.new_container()
     owner.upload(name, "o", b"stays")
-    set_by_operator(swift, f"/{name}", "Read-Only", "true")
+    set_by_operator(cluster, swift, f"/{name}", "Read-Only", "true")
     return name
 
 
@@ -230,11 +226,11 @@ def test_bulk_requests_do_not_get_into_what_is_frozen(owner, frozen, container):
     assert owner.names(frozen) == ["o"]
 
 
-def test_segments_in_a_frozen_container_outlive_their_manifest(swift, owner, container):
+def test_segments_in_a_frozen_container_outlive_their_manifest(cluster, swift, owner, container):
     place = owner.new_container()
     owner.upload(place, "s", b"kept")
     assert owner.put_manifest(f"{container}/slo", [{"path": f"{place}/s"}]).status == 201
-    set_by_operator(swift, f"/{place}", "Read-Only", "true")
+    set_by_operator(cluster, swift, f"/{place}", "Read-Only", "true")
     report = owner.delete(f"{container}/slo?multipart-manifest=delete", headers={"Accept": "application/json"}).json
     assert [error[1][:3] for error in report["Errors"]] == ["405"]
     assert owner.get(f"{place}/s").body == b"kept" and owner.head(f"{container}/slo").status == 200
@@ -261,18 +257,18 @@ def test_a_link_into_what_is_frozen_only_reads(swift, owner, frozen):
     assert swift.anonymous.raw("DELETE", f"{path}?{link(swift, 'DELETE', path)}").status == 405
 
 
-def test_an_account_is_frozen_but_for_a_container_of_its_own_mind(swift):
+def test_an_account_is_frozen_but_for_a_container_of_its_own_mind(cluster, swift):
     stranger = swift.stranger
     names = [f"c{number}-{time.time_ns()}" for number in range(2)]
     for name in names:
         assert stranger.put(name, account=stranger.account).status == 201
     home, swift.owner.account = swift.owner.account, stranger.account
     try:
-        set_by_operator(swift, "", "Read-Only", "true")
-        set_by_operator(swift, f"/{names[1]}", "Read-Only", "false")
+        set_by_operator(cluster, swift, "", "Read-Only", "true")
+        set_by_operator(cluster, swift, f"/{names[1]}", "Read-Only", "false")
         statuses = [stranger.put(name, "o", body=b"x").status for name in names]
         statuses.append(stranger.put("another").status)
-        set_by_operator(swift, "", "Read-Only", "")
+        set_by_operator(cluster, swift, "", "Read-Only", "")
         assert statuses == [405, 201, 405] and stranger.put("another").status == 201
     finally:
         swift.owner.account = home
@@ -340,14 +336,14 @@ def test_many_at_once_are_no_way_around_the_rate(owner, crowded):
     assert answer["Number Files Created"] + len(answer["Errors"]) == 20
 
 
-def test_an_account_that_is_blacklisted(swift, container):
+def test_an_account_that_is_blacklisted(cluster, swift, container):
     reseller = swift.reseller
     home, swift.owner.account = swift.owner.account, reseller.account
     try:
         assert reseller.put("limited").status == 201
-        set_by_operator(swift, "", "Global-Write-Ratelimit", "BLACKLIST")
+        set_by_operator(cluster, swift, "", "Global-Write-Ratelimit", "BLACKLIST")
         status = reseller.put("limited", "o", body=b"x").status
-        set_by_operator(swift, "", "Global-Write-Ratelimit", "WHITELIST")
+        set_by_operator(cluster, swift, "", "Global-Write-Ratelimit", "WHITELIST")
         assert (status, reseller.put("limited", "o", body=b"x").status) == (497, 201)
     finally:
         swift.owner.account = home

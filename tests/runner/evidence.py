@@ -30,7 +30,7 @@ def page(default, complete, history):
     """
     tests = {}
     for record in (*default, *complete):
-        variant = record.part.name if record.part.name in parts.REPEATING else ""
+        variant = record.part.name if record.part.name in parts.VARIANTS else ""
         tests |= {(variant or name.split("/")[1], name): test for name, test in record.latest().items()}
     passed = [test for test in tests.values() if test["outcome"] == "passed"]
     sections = [

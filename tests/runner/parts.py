@@ -9,15 +9,12 @@ ROOT = Path(__file__).parents[2]
 
 @dataclass(frozen=True)
 class Part:
-    """arguments: Those of pytest, or of Python if the part has no tests. on_disk: Its files must not be in memory.
-    environ: The names and values of further environment variables.
-    """
+    """arguments: Those of pytest, or of Python if the part has no tests. on_disk: Its files must not be in memory."""
 
     name: str
     arguments: tuple[str, ...]
     on_disk: bool = False
     has_tests: bool = True
-    environ: tuple[tuple[str, str], ...] = ()
 
 
 GROUPS = {
@@ -50,32 +47,17 @@ SLOWEST_FILES = (
     "test_upgrade",
     "test_soak",
     "test_policies",
-    "test_swift_sharder",
     "test_s3_clients",
     "test_their_suites",
     "test_containers",
-    "test_swift_erasure",
     "test_pip",
 )
 VARIANTS = {
     "apis-erasure": "tests/functional tests/s3 --erasure 2+2",
-    "apis-files": "tests/functional tests/s3 --engine files",
-    "apis-memory": "tests/functional --engine memory",
+    "apis-memory": "tests/functional --memory-engine",
     "apis-shards": "tests/functional tests/s3 --shard-size 10",
 }
 """The default tests of the API suites on other clusters than that of `objstore up`, for the complete run."""
-SWIFT_FORMAT = Part(
-    "swift-format",
-    (
-        *(f"tests/integration/{name}" for name in ("s3", "iam", "container/passes", "proxy/classes", "proxy/moves")),
-        "tests/authorization",
-        *("-m", "not (swift_format or native_format or both_formats)"),
-    ),
-    environ=(("OBJSTORE_TEST_FORMAT", "4"),),
-)
-"""The in-process tests of features that use versions, in the format that the buckets of earlier releases have."""
-REPEATING = (*VARIANTS, SWIFT_FORMAT.name)
-"""The parts that run the tests of other parts again."""
 CHECKS = (Part("types", ("-m", "mypy"), has_tests=False),)
 _NOT_LONG = ("-m", "not long")
 
@@ -96,7 +78,7 @@ def all_parts():
             part = Part(".".join(file.with_suffix("").parts[1:]), (str(file),), on_disk)
             (first if file.stem in SLOWEST_FILES else last).append(part)
     variants = [Part(name, (*shlex.split(words), *_NOT_LONG)) for name, words in VARIANTS.items()]
-    return [*first, *whole, SWIFT_FORMAT, *variants, *last, *CHECKS]
+    return [*first, *whole, *variants, *last, *CHECKS]
 
 
 def _test_files(suite):

@@ -61,7 +61,6 @@ class Schedule:
         command = [sys.executable, "-m", "tests.support.no_orphans", sys.executable]
         command += [*self._pytest(record), *part.arguments] if part.has_tests else part.arguments
         environ = os.environ | {"PYTEST_DEBUG_TEMPROOT": str(self._disk if part.on_disk else self._memory)}
-        environ |= dict(part.environ)
         record.begin()
         with record.path.with_suffix(".log").open("w") as log:
             process = subprocess.Popen(command, cwd=ROOT, env=environ, stdin=subprocess.DEVNULL, stdout=log, stderr=log)

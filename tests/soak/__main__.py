@@ -1,4 +1,4 @@
-"""python -m tests.soak [--mix MIX] [--engine ENGINE] [--seconds N] [--seed S] [--[no-]namespaces]: exits with 0 if no
+"""python -m tests.soak [--mix MIX] [--seconds N] [--seed S] [--[no-]namespaces]: exits with 0 if no
 problem is found."""
 
 import argparse
@@ -31,7 +31,6 @@ def main(argv: Sequence[str]) -> int:
         default=1,
         help="of the mix reads: nodes that are hurt, also at once (1: a majority of all copies is always well)",
     )
-    parser.add_argument("--engine", choices=("packed", "files"), default="packed", help="of every policy (packed)")
     parser.add_argument("--scheme", default="", metavar="K+M", help="erasure coding, with a node for each fragment")
     parser.add_argument("--drives", action="store_true", help="add drives meanwhile (the mix plain, on loopback)")
     parser.add_argument("--seconds", type=float, default=30.0, help="of clients and faults (30)")
@@ -60,7 +59,7 @@ def main(argv: Sequence[str]) -> int:
     print(f"seed {seed}, {'on a network whose links are cut' if has_links else 'on loopback'}", flush=True)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
         say = partial(print, flush=True)
-        outcome = begin(Path(directory), arguments.seconds, seed, say, engine=arguments.engine, scheme=arguments.scheme)
+        outcome = begin(Path(directory), arguments.seconds, seed, say, scheme=arguments.scheme)
     print(outcome.report)
     return 1 if outcome.problems else 0
 

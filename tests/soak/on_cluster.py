@@ -31,13 +31,12 @@ def soak_on_loopback(
     seed: int,
     say: Callable[[str], None] = lambda text: None,
     *,
-    engine: str = "packed",
     scheme: str = "",
     changes_drives: bool = False,
 ) -> Outcome:
     """scheme: Such as "2+2", for erasure coding. changes_drives: Whether drives are added meanwhile."""
     options = {"nodes": node_count(scheme), "policies": policies_of(scheme), "consistency": consistency_of(scheme)}
-    cluster = Cluster(directory / "c", part_power=4, proxy_workers=2, engine=engine, **options).init()
+    cluster = Cluster(directory / "c", part_power=4, proxy_workers=2, **options).init()
     cluster.separate_servers()
     configure(cluster.configure)
     with cluster:

@@ -26,7 +26,6 @@ def soak_on_network(
     seed: int,
     say: Callable[[str], None] = lambda text: None,
     *,
-    engine: str = "packed",
     scheme: str = "",
 ) -> Outcome:
     with (
@@ -36,7 +35,6 @@ def soak_on_network(
             network,
             options=(),
             configure=lambda template: configure(template.configure),
-            engine=engine,
             policies=policies_of(scheme),
             consistency=consistency_of(scheme),
         ) as target,

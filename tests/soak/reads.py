@@ -99,7 +99,6 @@ def judge_reads(
     say: Callable[[str], None] = lambda text: None,
     *,
     victim_count: int = 1,
-    engine: str = "packed",
     scheme: str = "",
 ) -> Outcome:
     """victim_count: The number of nodes that may be faulty, even at once. With one, two of three replicas stay
@@ -117,7 +116,6 @@ def judge_reads(
             options=(),
             configure=_configure,
             consistency="strong",
-            engine=engine,
             policies=policies_of(scheme),
         ) as cluster,
         ThreadPoolExecutor(AT_ONCE + 2) as pool,

@@ -108,7 +108,7 @@ def objstore(*arguments: object, environ: Mapping[str, str] | None = None) -> tu
 class Cluster:
     """A cluster in a directory. The `with` statement or start() starts it; init() only creates the directory.
 
-    nodes, replicas, part_power, proxy_workers, policies ("gold:3", "cold:2+2:files"): As for `objstore init`.
+    nodes, replicas, part_power, proxy_workers, policies ("gold:3", "cold:2+2"): As for `objstore init`.
     options: Additional flags for `objstore init`.
     has_console: Whether to start the browser console.
     within: A command prefix to run the cluster under, such as `ip netns exec …`.
@@ -130,30 +130,25 @@ class Cluster:
         program: Sequence[str | Path] = TODAY,
         consistency: str = "",
         reads_drives: bool = False,
-        engine: str = "",
         combines_daemons: bool = False,
-        stored_format: int | None = None,
     ) -> None:
         """Stores the options.
 
         consistency: "available" for tests that fail more replicas than a majority tolerates, or "" for the default.
         reads_drives: Whether the proxy reads local drives directly, as in a new cluster. Otherwise it sends every read
         to the object servers, as if each node were a separate machine, so that their faults are visible.
-        engine: "files" for tests that rely on Swift's layout, or "" for the default of a new cluster.
         combines_daemons: Whether the daemons of all nodes share a process, as in a new cluster. Otherwise freezing or
         killing a node leaves the daemons of the others alone.
-        stored_format: 4 for tests that rely on Swift's format of versions, or None for the default of a new cluster.
         """
         self.directory = ClusterDirectory(directory.resolve())
         self._arguments: list[object] = ["--nodes", nodes, "--replicas", replicas, "--part-power", part_power]
         self._arguments += ["--proxy-workers", proxy_workers]
         for policy in policies:
             self._arguments += ["--policy", policy]
-        self._arguments += [*options, *(["--engine", engine] if engine else [])]
+        self._arguments += options
         self.within = tuple(within)
         self.program = program
         self._consistency = consistency
-        self._stored_format = stored_format
         self._reads_drives = reads_drives
         self._combines_daemons = combines_daemons
         # Earlier releases do not have this option.
@@ -191,8 +186,6 @@ class Cluster:
             assert code == 0, error
             if self._consistency:
                 self.configure_cluster("objstore", "consistency", self._consistency)
-            if self._stored_format:
-                self.configure_cluster("objstore", "stored_format", self._stored_format)
             if not self._reads_drives and self.program == TODAY:
                 self.configure("app:proxy-server", "read_local_drives", "no")
             if not self._combines_daemons and self.program == TODAY:

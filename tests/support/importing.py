@@ -17,7 +17,6 @@ from tests.s3.client import Client, quoted
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, objstore
 from tests.support.quiet_daemons import quiet_daemons
-from tests.support.stored_formats import STORED_FORMAT
 
 KEY = "secret-of-the-test-0123456789"
 OLD, NEW, READER = "old:user", "new:user", "new:reader"
@@ -31,9 +30,9 @@ HOLD = "<LegalHold><Status>{}</Status></LegalHold>"
 _SHOWN = ("content-type", "content-encoding", "cache-control", "last-modified", "x-amz-server-side-encryption")
 
 
-def import_cluster(directory, stored_format=STORED_FORMAT, **options):
+def import_cluster(directory, **options):
     """Returns a cluster with the accounts `old` and `new`."""
-    cluster = Cluster(directory, stored_format=stored_format, **{"nodes": 1, "replicas": 1, **options})
+    cluster = Cluster(directory, **{"nodes": 1, "replicas": 1, **options})
     cluster.add_user(OLD, KEY, ".admin")
     cluster.add_user(NEW, KEY, ".admin")
     cluster.add_user(READER, KEY)

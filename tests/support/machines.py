@@ -43,8 +43,6 @@ class Machine(Cluster):
         self._via = via
         self._token = token
         self._init_options = [*options.get("options", ())]
-        if "engine" in options:
-            self._init_options += ["--engine", options["engine"]]
 
     def init(self) -> Machine:
         """Runs init or join unless the directory exists. Does not start the node."""

@@ -21,7 +21,6 @@ def use_memory_engine(cluster: Cluster, interval_s: float) -> None:
     """Configures a cluster that has not started yet. interval_s is the pause between the daemons' passes."""
     directory = cluster.init().directory
     cluster.use_engine("egg:objstore#testing.memory")
-    cluster.configure_cluster("objstore", "stored_format", 4)  # The native format of versions needs the packed engine.
     ini = read_ini(directory.server_conf(directory.node_names()[0], "object"))
     pipeline = ini.entries("pipeline:main")["pipeline"].value
     cluster.configure("pipeline:main", "pipeline", f"daemons {pipeline}", kind="object")

@@ -49,7 +49,7 @@ class NetworkCluster:
 
     options: Flags for `objstore up`.
     configure: Called with the Cluster whose files are copied to all nodes.
-    policies, consistency, engine: As for Cluster.
+    policies, consistency: As for Cluster.
     """
 
     def __init__(
@@ -61,14 +61,13 @@ class NetworkCluster:
         configure: Callable[[Cluster], None] = lambda cluster: None,
         policies: Sequence[str] = (),
         consistency: str = "available",
-        engine: str = "",
     ) -> None:
         self.network = network
         self.nodes = network.names
         self.split, self.deaf = network.split, network.deaf
         self._options = options
         self._template = prepared(
-            directory / "template", nodes=len(self.nodes), policies=policies, consistency=consistency, engine=engine
+            directory / "template", nodes=len(self.nodes), policies=policies, consistency=consistency
         )
         self._configure = configure
         self._starter = ThreadPoolExecutor(1, "starter")

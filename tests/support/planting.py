@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 from objstore.cluster.local.servers import read_servers
 from objstore.core.entries import entry_name
-from objstore.core.policy import policy_directory
+from objstore.core.policy import PACKED_BYTES_MAX, policy_directory
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.timestamp import Timestamp
 from objstore.db.connection import connect
@@ -22,6 +22,7 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engines import EngineContext, engines_for
+from objstore.storage.files.engine import DiskEngine
 from objstore.storage.resolve import resolve
 from tests.s3.client import Client
 from tests.s3.signing import Signer
@@ -33,8 +34,11 @@ from tests.support.live_databases import when_unlocked
 from tests.support.lying_there import Disks
 
 ACCOUNT = "AUTH_admin"
-POLICIES = {"packed": "3", "coded": "2+2", "files": "3:files"}
+POLICIES = {"packed": "3", "coded": "2+2", "files": "3"}
+"""The scheme of each policy. A Bucket of the policy `files` stores FILE_BODY unless a test names another body."""
 BODY = bytes(range(256)) * 20
+FILE_BODY = BODY * (PACKED_BYTES_MAX // len(BODY) + 1)
+"""It is too large to be packed, so each replica is a file in Swift's layout."""
 _VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 
 
@@ -50,11 +54,11 @@ def prepared(directory, **options):
 
 
 class Bucket:
-    """A new bucket, and the requests that fill it. With `has_swift_format`, its versions are not native."""
+    """A new bucket, and the requests that fill it."""
 
-    def __init__(self, cluster, name, policy, *, has_swift_format=False):
+    def __init__(self, cluster, name, policy):
         self.cluster, self.name, self.policy = cluster, name, policy
-        self.has_swift_format = has_swift_format
+        self.body = FILE_BODY if policy == "files" else BODY
         self.s3 = Client(cluster.address, Signer("admin:admin", cluster.key()))
         assert cluster.request("PUT", f"/{name}", headers={"X-Storage-Policy": policy})[0] == 201
 
@@ -63,14 +67,13 @@ class Bucket:
         assert answer.status in (200, 204), answer
         return answer
 
-    def put(self, key="key", body=BODY, **headers):
+    def put(self, key="key", body=None, **headers):
         """Returns the version id, if any. headers: With underscores for hyphens, and without x-amz-."""
+        body = self.body if body is None else body
         return self.ask("PUT", key, "", body, _amz(headers)).headers.get("x-amz-version-id")
 
     def keep_versions(self):
         self.ask("PUT", query="?versioning", body=_VERSIONING)
-        if self.has_swift_format and self.policy != "files":  # That policy has no other format.
-            self.command("bucket", "convert", self.name, "--to", "swift")
 
     def snapshot(self, name="monday"):
         self.ask("PUT", query=f"?snapshots&name={name}")
@@ -83,7 +86,7 @@ class Bucket:
         (upload,) = self.ask("POST", key, "?uploads", headers=_amz(headers)).texts("UploadId")
         parts = ""
         for number in range(1, count + 1):
-            etag = self.ask("PUT", key, f"?uploadId={upload}&partNumber={number}", BODY).headers["etag"]
+            etag = self.ask("PUT", key, f"?uploadId={upload}&partNumber={number}", self.body).headers["etag"]
             parts += f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
         if completes:
             document = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
@@ -111,8 +114,7 @@ class Bucket:
         return f"{self.name}/{key}"
 
     def version(self, version_id, key="key"):
-        entry = entry_name(key, Timestamp.parse(version_id))
-        return f"\0versions\0{self.name}/\0{entry}" if self.has_swift_format else self.path(entry)
+        return self.path(entry_name(key, Timestamp.parse(version_id)))
 
     def part(self, upload, number=1):
         return f"\0uploads\0{self.name}/\0part\0{upload}\0{number:05}"
@@ -146,7 +148,10 @@ class Drives:
 
     def lose(self, path, count=None):
         """Removes all copies of an object, or the first ones, without a tombstone."""
-        copies = self.copies(path)[:count]
+        self.remove(self.copies(path)[:count])
+
+    def remove(self, copies):
+        """Removes some of the results of copies()."""
         assert copies
         for index, partition, hash_hex, place in copies:
             handle = self._engine(place, index).partition(place.device, index, str(partition))
@@ -195,6 +200,18 @@ class Drives:
             for place in places:
                 target = address._replace(device=place.device, policy_index=policy_index)
                 self._engine(place, policy_index).store(target, body, stored.crc32c, stored.timestamp, stored.headers)
+
+    def unpack(self, path):
+        """Replaces the records of a replicated object with files in Swift's layout, as an old store has them."""
+        for copy in self.copies(path):
+            index, partition, hash_hex, place = copy
+            address = _address(place, index, partition, hash_hex)._replace(name=f"/{_full(path)}")
+            with self._engine(place, index).open(address) as stored:
+                body = stored.body.pread(stored.size, 0)
+            self.remove([copy])
+            devices = Devices(Path(place.path).parent, mount_check=False)
+            files = DiskEngine(devices, self.disks.cluster.secrets, SystemClock(), fs=Fs())
+            files.store(address, body, stored.crc32c, stored.timestamp, stored.headers)
 
     def places(self, policy_index=0):
         return self.disks.places(self.disks.object_rings[policy_index])

@@ -104,7 +104,7 @@ def test_every_file_of_tests_belongs_to_exactly_one_part(chosen):
         return {path} if path.is_file() else set(path.rglob("test_*.py"))
 
     found = Counter()
-    for part in (part for part in chosen() if part.name not in parts.REPEATING):
+    for part in (part for part in chosen() if part.name not in parts.VARIANTS):
         named = {file for word in part.arguments if word.startswith("tests/") for file in files(word)}
         ignored = [word.removeprefix("--ignore=") for word in part.arguments if word.startswith("--ignore=")]
         found.update(named.difference(*map(files, ignored)))

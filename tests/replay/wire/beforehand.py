@@ -32,9 +32,6 @@ class Earlier:
         own = {"X-Timestamp": self.timestamp, "X-Backend-Storage-Policy-Index": self.policy}
         return max(self._put(place + self.name, own, address) for place in self.places)
 
-    def put_to_proxy(self, address: tuple[str, int], token: str) -> int:
-        return self._put(f"/v1{self.name}", {"X-Auth-Token": token}, address)
-
     def _put(self, path: str, own: Mapping[str, str], address: tuple[str, int]) -> int:
         headers = {"Host": "127.0.0.1", "Content-Length": str(len(self.body)), **self.headers, **own}
         pairs = [(to_bytes(name), to_bytes(value)) for name, value in headers.items()]

@@ -123,43 +123,6 @@ INSTEAD: Mapping[str, tuple[int, str]] = {
 # Operations recorded while the servers that ours would send on to refused connections.
 PEERS_DOWN = frozenset({"container.put-account-down", "updater.put-updates-fail", "updater.post-updates-fail"})
 
-# Proxy role. Headers that filters set which are not built yet, and operations that need a broken cluster.
-LATER_REQUEST_HEADERS: Mapping[str, str] = {
-    "x-backend-etag-is-at": "set by large-object filters, which are not built yet",
-    "x-backend-ignore-range-if-metadata-present": "set by large-object and symlink filters, which are not built yet",
-    "x-backend-record-type": "we ask for shard ranges only once a container says that it has some",
-    "x-backend-record-shard-format": "we ask for shard ranges only once a container says that it has some",
-    "x-backend-override-shard-name-filter": "we ask for shard ranges only once a container says that it has some",
-    "x-backend-include-deleted": "we ask for shard ranges only once a container says that it has some",
-    "accept": "only our listing filter reads it",
-    "x-symlink-target-etag": "read by the symlink filter alone, which leaves it in sysmeta",
-    "x-copy-from": "read by the copy filter alone",
-    "x-newest": "read by the proxy alone",
-    "x-backend-data-timestamp": "a response header of the source that the reference forgets to drop in a copy",
-    "x-backend-durable-timestamp": "a response header of the source that the reference forgets to drop in a copy",
-    "accept-ranges": "a response header of the source that the reference forgets to drop in a copy",
-    "last-modified": "a response header of the source that the reference forgets to drop in a copy",
-}
-OPTIONAL_BY_METHOD: Mapping[tuple[str, str], str] = {
-    ("DELETE", "x-backend-storage-policy-default"): "the container server does not look at it",
-    ("HEAD", "x-backend-allow-reserved-names"): "a HEAD that is asked for may fill the cache too",
-    ("PUT", "etag"): "we know the hash of a small body before we send it",
-}
-OPTIONAL_BY_OPERATION: Mapping[str, Mapping[str, str]] = {
-    "footers.slo-delete": {"range": "the reference asks for the end of a manifest, and gets all of it, as we do"},
-    "footers.versions-on": {"x-backend-storage-policy-default": "of no meaning beside a policy that is named"},
-    "footers.versions-put": {"x-backend-allow-reserved-names": "of no meaning for a name that is not reserved"},
-    "footers.versions-delete": {"x-backend-allow-reserved-names": "of no meaning for a name that is not reserved"},
-}
-# Operations in which our proxy asks more nodes than the reference did, in the same words.
-ASKS_MORE: Mapping[str, str] = {
-    "object.post-missing": "handoffs too are asked for an object that primaries do not have, before a POST is 404",
-}
-# Operations in which our proxy may send a HEAD where the reference sent a GET.
-READS_BY_HEAD: Mapping[str, str] = {
-    "footers.versions-put": "only the link's timestamps are needed to order the new version",
-    "footers.versions-delete": "only the link's timestamps are needed to order the delete marker",
-}
 FREE_PARAMETERS: Mapping[str, str] = {
     "format": "of no meaning to a HEAD, and sent with every GET",
     "states": "we ask for shard ranges only once a container says that it has some",
@@ -170,15 +133,4 @@ FREE_PARAMETERS: Mapping[str, str] = {
 # Operations for which the recording kept one request for several servers that were given different peers.
 TOLD_ALIKE: Mapping[str, str] = {
     "footers": "same_to keeps the first server's X-Container-Host and X-Backend-Clean-Expiring-Object-Queue",
-}
-NOT_RELAYED: Mapping[str, str] = {
-    "container.put-account-down": "needs account servers that refuse connections; tests/cluster does that",
-    "object.put-507": "needs an unmounted device; tests/cluster does that",
-    "object.get-with-handoff": "reads what object.put-507 wrote",
-    "object.get-if-modified-since-304": "compares with the clock of the recording",
-    "expirer.get-expired": "waits until the object has expired; tests/cluster does that",
-    "expirer.head-open-expired": "waits until the object has expired, and needs allow_open_expired",
-    "expirer.get-after": "an expirer has to come before; tests/cluster does that",
-    "object.put-bad-etag": "a small body is refused before any backend hears of it",
-    "object.put-if-none-match": "the proxy looks before it writes (proxy/consistency/conditional_write.py)",
 }
