@@ -16,13 +16,12 @@ unbuilt. Readers need none.
 import json
 import os
 import zlib
-from contextlib import suppress
 from typing import NamedTuple
 
 from objstore.core.part_power import HASH_BITS, is_partition_of
 from objstore.db import damage
 from objstore.db import metadata as meta
-from objstore.db.location import ACCOUNTS, CONTAINERS, SETTINGS, Location
+from objstore.db.location import SETTINGS, Location
 from objstore.db.pending.journal import journal_of
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
@@ -123,23 +122,6 @@ def remove(fs: Fs, location: Location) -> None:
     """Removes the copy durably. This must precede the removal of the database. Raises OSError."""
     if fs.unlink(path := _path(location)):
         fs.sync_directory(os.path.dirname(path))
-
-
-def remove_all(fs: Fs, drive: str, datadirs: tuple[str, ...] = (ACCOUNTS, CONTAINERS)) -> int:
-    """Durably removes all copies of a drive, and returns their number. Raises OSError.
-
-    This is a step of lowering the format, because an earlier release would remove databases without their copies. No
-    process of the drive may still run with the higher format, or it creates them again.
-    """
-    count = 0
-    for datadir in datadirs:
-        directory = f"{drive}/{DIRECTORY}/{datadir}"
-        count += sum(fs.unlink(f"{directory}/{name}") for name in hashes(drive, datadir))
-        with suppress(FileNotFoundError):
-            fs.sync_directory(directory)
-        fs.remove_directory(directory)
-    fs.remove_directory(f"{drive}/{DIRECTORY}")
-    return count
 
 
 def hashes(drive: str, datadir: str) -> list[str]:

@@ -21,10 +21,6 @@ SMALL_BODY_BYTES = 16 << 20
 """The largest body that a server returns. The limit for manifests is half of that."""
 
 
-AUDITS = "audits"
-"""The key with which the result of a ping announces CONTENTS, AUDIT and the corrections. Release 0.5 lacks them."""
-
-
 class CheckOperation(StrEnum):
     PING = "ping"
     SPACE = "space"
@@ -34,13 +30,11 @@ class CheckOperation(StrEnum):
     QUARANTINE = "quarantine"
     DATABASES = "databases"
     SUMMARIES = "summaries"
-    ROWS = "rows"
     CONTENTS = "contents"
     AUDIT = "audit"
     CORRECT_ROW = "correct_row"
     CORRECT_SETTING = "correct_setting"
     COMPARE = "compare"
-    LOWER = "lower"
     MARKERS = "markers"
     MARKERS_OF = "markers_of"
     MARK = "mark"
@@ -53,10 +47,6 @@ class CheckOperation(StrEnum):
     SALVAGE = "salvage"
     RECREATE = "recreate"
     REPLACE_ROW = "replace_row"
-
-
-KNOWS_MARKERS = "knows_markers"
-"""The key with which the result of a ping announces the operations from MARKERS on. Release 0.5 lacks them."""
 
 
 class DriveHolding(NamedTuple):
@@ -133,7 +123,7 @@ class RowContents(NamedTuple):
 class ListedRow(NamedTuple):
     """The row of an object or a container. `timestamp` is that of its data or its deletion, in the internal form.
 
-    contents: The RowContents of an object's live row. The operation ROWS leaves this field out.
+    contents: The RowContents of an object's live row.
     """
 
     name: str

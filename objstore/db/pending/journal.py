@@ -237,10 +237,6 @@ class RowJournal:
             if merged and (data := self.read_unrepaired(location)).startswith(merged):
                 os.close(self._write(fs, [Frame(REPLACE, _key(location), data[len(merged) :], time.time_ns())])[1])
 
-    @property
-    def is_in_use(self) -> bool:
-        return presence.is_dir(self.directory) or self._has_witness()
-
     @contextmanager
     def removing(self, fs: Fs) -> Iterator[None]:
         """Keeps appends out while the caller removes a database.
@@ -265,21 +261,6 @@ class RowJournal:
             yield
             if self.read_unrepaired(source):
                 self._sync(fs, *self._write(fs, [Frame(REPLACE, _key(source), b"", time.time_ns())]))
-
-    def remove(self, fs: Fs) -> list[Location]:
-        """Durably removes the journal, unless it has records of existing databases. Returns these databases."""
-        if not self.is_in_use:
-            return []
-        with self.locked(fs):
-            state = self._repaired(fs)
-            known = map(self._location, list(state.rows) if state else ())
-            waiting = [each for each in known if self._exists(state, each)]
-            if not waiting:
-                for path in (*self._witnesses, self.path, f"{self.path}.tmp", self._lock_path):
-                    if fs.unlink(path):
-                        fs.sync_directory(os.path.dirname(path))
-        fs.remove_directory(self.directory)
-        return waiting
 
     # Reading
 
