@@ -13,8 +13,8 @@ from collections.abc import Callable, Sequence
 from objstore.container.report_state import is_deletion_undecided
 from objstore.core.http.headers import title
 from objstore.core.names import BackendPath, quoted, text_of
-from objstore.db.container.broker import ContainerStat
 from objstore.db.container.shards import is_root
+from objstore.db.container.stat import ContainerStat
 from objstore.http.client.errors import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request

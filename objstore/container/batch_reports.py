@@ -13,8 +13,9 @@ from objstore.container.account_update import update_of
 from objstore.container.report_state import IN_DOUBT, is_deletion_undecided, is_in_doubt, needs_report
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
-from objstore.db.container.broker import ContainerBroker, ContainerStat
+from objstore.db.container.broker import ContainerBroker
 from objstore.db.container.shards import is_root
+from objstore.db.container.stat import ContainerStat
 from objstore.db.pending.journal import pending_bytes
 from objstore.db.replication.summary import container_stat_of, merge_pending
 from objstore.peers.account_rows import AccountRows

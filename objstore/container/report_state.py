@@ -18,8 +18,8 @@ from typing import NamedTuple
 
 from objstore.consistency.quorum import majority
 from objstore.db.container.acknowledged import NEVER
-from objstore.db.container.broker import ContainerStat
 from objstore.db.container.shards import is_root
+from objstore.db.container.stat import ContainerStat
 from objstore.wire.container_change import is_confirmed
 
 

@@ -20,7 +20,8 @@ from objstore.container.report_state import IN_DOUBT, is_acknowledged_by_all, is
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.http.headers import title
 from objstore.core.names import BackendPath
-from objstore.db.container.broker import ContainerBroker, ContainerStat
+from objstore.db.container.broker import ContainerBroker
+from objstore.db.container.stat import ContainerStat
 from objstore.db.replication.summary import build_together
 from objstore.http.status import is_success
 from objstore.runtime import green

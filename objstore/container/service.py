@@ -14,7 +14,8 @@ from objstore.core.names import SHARDS_PREFIX, BackendPath
 from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerBroker, ContainerStat
+from objstore.db.container.broker import ContainerBroker
+from objstore.db.container.stat import ContainerStat
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.wsgi.request import Request
 from objstore.wire import name_claim

@@ -23,7 +23,8 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER
 from objstore.core.timestamp import Timestamp
 from objstore.db.container import retired, shards
-from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerStat, ContainerState
+from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerState
+from objstore.db.container.stat import ContainerStat
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import outbound
 from objstore.http.status import HTTPStatus

@@ -8,8 +8,10 @@ import os
 
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerBroker, ContainerStat, insert_creation, read_info
+from objstore.db.container.broker import ContainerBroker
 from objstore.db.container.creation import ContainerCreation
+from objstore.db.container.stat import ContainerStat, read_info
+from objstore.db.container.stat_changes import insert_creation
 from objstore.db.database import Database
 from objstore.db.location import CONTAINERS
 from objstore.db.page_checksums import stamped

@@ -33,7 +33,6 @@ import math
 import os
 import random
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cache, partial
@@ -45,12 +44,14 @@ from objstore.core.errors import DeviceUnavailable, PowerMismatch
 from objstore.daemon import recon
 from objstore.daemon.activity import NodeActivity
 from objstore.daemon.backlog import Backlog
+from objstore.daemon.discovery import lazily, next_batch
 from objstore.daemon.failure_history import FailureHistory, PassFailure
 from objstore.daemon.metric_names import job_metrics
 from objstore.daemon.pace import DueTime, Pacer
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, Pass, PassJob, PassReport, PassScope
 from objstore.daemon.rest import HURRIED_INTERVAL_MAX_S, PassRest
 from objstore.daemon.settings import Rate, kind_of
+from objstore.daemon.tally import PassTally
 from objstore.daemon.totals import Totals
 from objstore.daemon.worker_share import WorkerShare, cleared_entries, merged_report
 from objstore.runtime import green
@@ -60,9 +61,6 @@ from objstore.runtime.disk.drive_health import DRIVES, DriveBreaker
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.telemetry.statsd import Statsd
 
-DISCOVERY_BATCH = 64
-DISCOVERY_BATCH_S = 0.05
-"""The time after which the discovery thread returns the jobs that it has found so far."""
 BACKLOG = 512
 BACK_OFF_MAX_S = 600.0
 FIRST_PASS_MAX_S = 10.0
@@ -73,7 +71,6 @@ HURRY_S = 75.0
 _HURRIED_INTERVAL_S, _HURRIED_SHARE = 5.0, 0.25
 """The interval during that time, and the largest share of the time that the additional passes may take."""
 BRIEF_S = 1.0
-PROGRESS_INTERVAL_S = 10.0
 PAUSE_MIN_S = 0.05
 REPORT_RETRY_S = 5.0
 """The time after which a failed write to a recon file is retried, for example if the file was locked or the disk
@@ -200,7 +197,7 @@ class Runner[J: PassJob]:
     def run_once(self, scope: PassScope = EVERYTHING) -> PassReport:
         """Runs one pass over the scope and returns its report. Errors of the pass and its jobs are logged, not
         raised."""
-        tally = _Tally(self._clock)
+        tally = PassTally(self._clock)
         self._outages, self._has_lost_drive = sum(drive.outages for drive in self._drives()), False
         announcing = green.spawn(self._announce, tally)
         try:
@@ -233,7 +230,7 @@ class Runner[J: PassJob]:
 
     # One pass
 
-    def _announce(self, tally: _Tally) -> None:
+    def _announce(self, tally: PassTally) -> None:
         """Reports that a pass is running, unless it ends quickly.
 
         On an idle node most passes end at once, and a second report would cost as much as the pass itself.
@@ -251,7 +248,7 @@ class Runner[J: PassJob]:
             _log.error("daemon=%s error=%s: cannot list the drives", self.name, error)
             return replace(scope, devices=frozenset())
 
-    def _run_jobs(self, scope: PassScope, tally: _Tally) -> bool:
+    def _run_jobs(self, scope: PassScope, tally: PassTally) -> bool:
         """Runs all jobs, unless the runner is stopping. Returns whether job discovery was complete."""
         pace = Pacer(self._schedule.rate.per_second)
         is_discovered = self._run_discovered(lambda: self._pass.jobs(scope), pace, tally)
@@ -262,7 +259,7 @@ class Runner[J: PassJob]:
                 break
         return is_discovered
 
-    def _run_discovered(self, jobs: Callable[[], Iterator[J]], pace: Pacer, tally: _Tally) -> bool:
+    def _run_discovered(self, jobs: Callable[[], Iterator[J]], pace: Pacer, tally: PassTally) -> bool:
         backlog: Backlog[J] = Backlog(BACKLOG)
         self._workers = []
 
@@ -272,7 +269,7 @@ class Runner[J: PassJob]:
             backlog.put(job)
 
         try:
-            is_discovered = self._discover(_lazily(jobs), submit, tally)
+            is_discovered = self._discover(lazily(jobs), submit, tally)
             backlog.close()
             for task in self._workers:
                 _join(task)
@@ -281,10 +278,10 @@ class Runner[J: PassJob]:
                 task.kill()
         return is_discovered
 
-    def _discover(self, found: Iterator[J], submit: Callable[[J], None], tally: _Tally) -> bool:
+    def _discover(self, found: Iterator[J], submit: Callable[[J], None], tally: PassTally) -> bool:
         try:
             while not self._is_stopping:
-                batch, end = self._search(partial(_next_batch, found, self._clock.monotonic))
+                batch, end = self._search(partial(next_batch, found, self._clock.monotonic))
                 for job in batch:
                     submit(job)
                 if isinstance(end, StopIteration):
@@ -340,7 +337,7 @@ class Runner[J: PassJob]:
     def _lacks_drive(self) -> bool:
         return any(drive.problem for drive in self._drives())
 
-    def _work(self, backlog: Backlog[J], pace: Pacer, tally: _Tally) -> None:
+    def _work(self, backlog: Backlog[J], pace: Pacer, tally: PassTally) -> None:
         while (job := backlog.take()) is not None:
             is_allowed = self._throttle(self._cpu_pace, None if self._schedule.is_cpu_limit_strict else job.due)
             self._throttle(pace)
@@ -357,7 +354,7 @@ class Runner[J: PassJob]:
                 pace.charge(self._clock.monotonic(), self._units(counts))
             backlog.done(job)
 
-    def _count(self, job: J, counts: Counts, tally: _Tally) -> None:
+    def _count(self, job: J, counts: Counts, tally: PassTally) -> None:
         """Adds a job to the pass. A pass can take days, so status learns at once whether failures last."""
         had_lasting = self._failures.has_lasting
         self._failures.note(job.key, has_failed=bool(counts.get(FAILURES)))
@@ -488,7 +485,7 @@ class Runner[J: PassJob]:
             return {**entries, **cleared_entries(self.name)}
         return merged_report(known, self.name, self._share, scope.devices or (), entries)
 
-    def _report_progress(self, state: str, tally: _Tally | None, resting_until_s: float | None = None) -> None:
+    def _report_progress(self, state: str, tally: PassTally | None, resting_until_s: float | None = None) -> None:
         entry: dict[str, Any] = {
             "state": state,
             "passes": self._pass_count,
@@ -567,50 +564,6 @@ def pause_s(interval_s: float, elapsed_s: float, failed_in_a_row: int, jitter: f
     return max(PAUSE_MIN_S, interval_s * jitter - elapsed_s)
 
 
-class _Tally:
-    """The counts of the current pass."""
-
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
-        self._started_s = clock.now().seconds
-        self._started = self._reported_s = clock.monotonic()
-        self._counts: Counter[str] = Counter()
-        self._failed_jobs = 0
-        self.job_count = 0
-
-    def add(self, counts: Counts) -> None:
-        self.job_count += 1
-        self._counts.update(counts)
-        self._failed_jobs += bool(counts.get(FAILURES)) and not any(
-            count for name, count in counts.items() if name != FAILURES
-        )
-
-    def failed(self) -> None:
-        self._counts[FAILURES] += 1
-
-    @property
-    def has_failed_wholly(self) -> bool:
-        """Whether there were jobs and all of them reported only failures."""
-        return 0 < self.job_count == self._failed_jobs
-
-    def is_progress_due(self) -> bool:
-        now = self._clock.monotonic()
-        if now - self._reported_s < PROGRESS_INTERVAL_S:
-            return False
-        self._reported_s = now
-        return True
-
-    def report(self, is_whole: bool) -> PassReport:
-        return PassReport(
-            self._started_s,
-            self._clock.monotonic() - self._started,
-            self.job_count,
-            dict(self._counts),
-            is_whole and not self._counts[FAILURES],
-            not is_whole,
-        )
-
-
 @cache
 def _threads() -> green.ThreadPool:
     """Returns the pool in which all runners of a process discover jobs and write reports.
@@ -622,27 +575,6 @@ def _threads() -> green.ThreadPool:
 
 
 os.register_at_fork(after_in_child=_threads.cache_clear)
-
-
-def _lazily[J: PassJob](jobs: Callable[[], Iterator[J]]) -> Iterator[J]:
-    """Leaves the call of jobs(), which may read a drive, to the thread that takes the first job."""
-    yield from jobs()
-
-
-def _next_batch[J: PassJob](found: Iterator[J], monotonic: Callable[[], float]) -> tuple[list[J], Exception | None]:
-    """Returns the next jobs, and the exception that ended discovery or None. Runs in a native thread.
-
-    A batch ends after DISCOVERY_BATCH jobs or DISCOVERY_BATCH_S. Jobs that were found before an error are still
-    returned.
-    """
-    batch: list[J] = []
-    until = monotonic() + DISCOVERY_BATCH_S
-    try:
-        while len(batch) < DISCOVERY_BATCH and monotonic() <= until:
-            batch.append(next(found))
-    except Exception as end:  # _discover() handles every exception.
-        return batch, end
-    return batch, None
 
 
 def _join(task: green.Task) -> None:

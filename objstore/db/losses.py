@@ -17,7 +17,7 @@ from objstore.db import metadata as meta
 from objstore.db.account import broker as account
 from objstore.db.connection import read_transaction
 from objstore.db.container import broker as container
-from objstore.db.container import shards
+from objstore.db.container import shards, stat_changes
 from objstore.db.damage import Loss, MarkerTimes
 from objstore.db.database import Database
 from objstore.db.database_writer import LOCK_TIMEOUT_S
@@ -225,7 +225,9 @@ def _initialize(connection: Connection, datadir: str, saved: SavedSettings, new_
     if datadir == ACCOUNTS:
         account.initialize(connection, saved.account, put, created, new_id, {})
     else:
-        container.initialize(connection, saved.account, saved.container, put, created, saved.policy_index, new_id, {})
+        stat_changes.initialize(
+            connection, saved.account, saved.container, put, created, saved.policy_index, new_id, {}
+        )
     _merge(connection, datadir, saved)
     table = "account_stat" if datadir == ACCOUNTS else "container_info"
     connection.execute(f"UPDATE {table} SET status_changed_at = ?", (saved.status_changed_at,))

@@ -14,8 +14,7 @@ from objstore.core.errors import BadRequest, Corrupt, NotFound
 from objstore.core.object_row import ObjectRow
 from objstore.db import metadata as meta
 from objstore.db.connection import is_read_failure
-from objstore.db.container import broker as container
-from objstore.db.container import current
+from objstore.db.container import current, stat_changes
 from objstore.db.database import Database
 from objstore.db.errors import ReadFailed
 from objstore.db.live_copy import is_large
@@ -105,7 +104,7 @@ class AuditOperations:
             after = before | {each: [value, timestamp] for each in names}
             connection.execute(f"UPDATE {STAT_TABLES[datadir]} SET metadata = ?", (meta.text_of(after),))
             if datadir == CONTAINERS:
-                container.restart_sync(connection, before, after)
+                stat_changes.restart_sync(connection, before, after)
             return bool(names)
 
         return self._change(device, path, change)

@@ -21,8 +21,8 @@ from objstore.core.part_power import partition_at
 from objstore.db import metadata as meta
 from objstore.db.account import broker as accounts
 from objstore.db.connection import read_transaction
-from objstore.db.container import broker as containers
 from objstore.db.container import shards
+from objstore.db.container import stat as container_stat
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.audit import READING_SHARE
@@ -151,7 +151,7 @@ def compare(server: DatabaseServer, device: str, hash_hex: str, rows: Sequence[R
 
 def _state(connection: Connection, datadir: str) -> tuple[str, list[Any]]:
     """Returns the replica's ID, and its settings as JSON values. Each replica reclaims removed items by itself."""
-    info = accounts.read_info(connection) if datadir == ACCOUNTS else containers.read_info(connection)
+    info = accounts.read_info(connection) if datadir == ACCOUNTS else container_stat.read_info(connection)
     items = {name: list(entry) for name, entry in meta.parse(info.metadata).items() if entry[0]}
     settings: list[Any] = [valid_time(info.put_timestamp), valid_time(info.delete_timestamp), items]
     if isinstance(info, accounts.AccountStat):

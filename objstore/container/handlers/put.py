@@ -10,7 +10,8 @@ from objstore.core.names import BackendPath
 from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerBroker, PutResult, closed_at
+from objstore.db.container.broker import ContainerBroker, PutResult
+from objstore.db.container.stat import closed_at
 from objstore.db.container.sync_links import may_have_link
 from objstore.dbserver.server import latest_timestamp, newer_timestamp_headers
 from objstore.http.status import HTTPStatus, is_success

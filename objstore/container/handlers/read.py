@@ -13,17 +13,10 @@ from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
 from objstore.db.container import shards
-from objstore.db.container.broker import (
-    SHARDED,
-    SHARDING,
-    UNSHARDED,
-    ContainerStat,
-    ContainerState,
-    RowsRetired,
-    page_of,
-)
+from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerState, RowsRetired, page_of
 from objstore.db.container.listing import ListingPage
 from objstore.db.container.moved import spans_policies
+from objstore.db.container.stat import ContainerStat
 from objstore.dbserver.server import digest_headers, is_quorum_read
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of

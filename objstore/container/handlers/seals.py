@@ -4,7 +4,8 @@ from objstore.core.errors import BadRequest
 from objstore.core.timestamp import Timestamp
 from objstore.db.connection import read_transaction
 from objstore.db.container import current, seals
-from objstore.db.container.broker import ContainerBroker, read_info
+from objstore.db.container.broker import ContainerBroker
+from objstore.db.container.stat import read_info
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import JSON, Response, plain
 from objstore.runtime.disk.sql import Connection

@@ -20,8 +20,9 @@ from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import InvalidTimestamp
 from objstore.daemon.context import DaemonContext
 from objstore.db.container import misplaced, shards
-from objstore.db.container.broker import KIND, ContainerBroker, read_info, with_last_report
+from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.container.moved import move_in
+from objstore.db.container.stat import read_info, with_last_report
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.replication.outbound import LocalState

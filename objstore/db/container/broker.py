@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.errors import InsufficientStorage, NotFound
@@ -22,15 +22,34 @@ from objstore.db.container.creation import ContainerCreation
 from objstore.db.container.deletion_steps import CLOSED, DELETED, DeletionStep
 from objstore.db.container.listing import OF_POLICY, ListingPage, read_listing, read_page
 from objstore.db.container.moved import move_in, spans_policies
+from objstore.db.container.stat import (
+    ContainerPolicyUsage,
+    ContainerStat,
+    closed_at,
+    has_objects,
+    is_empty,
+    read_info,
+    read_policies,
+    read_totals,
+    reopened_at,
+    with_last_report,
+)
+from objstore.db.container.stat_changes import (
+    delete_finally,
+    initialize,
+    insert_creation,
+    mark_deleted,
+    raise_timestamp,
+    set_policy,
+    update_metadata,
+)
 from objstore.db.database import Database
-from objstore.db.errors import MissingStat
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import CONTAINERS, epoch_of
 from objstore.db.merge import merge_objects
 from objstore.db.pending import records
-from objstore.db.rows import merge_object_rows, merge_policies
+from objstore.db.rows import merge_object_rows
 from objstore.db.saved_settings import read_container_settings
-from objstore.db.stat_times import NEVER, raise_time, valid_deletion
 from objstore.db.walk import rows_and_tombstones, walk
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.sql import Connection
@@ -51,17 +70,12 @@ def _rows_among(items: Sequence[_Pending]) -> list[ObjectRow]:
     return [item for item in items if isinstance(item, ObjectRow)]
 
 
-def insert_creation(connection: Connection, creation: ContainerCreation, replica_id: str) -> None:
-    account, container, timestamp, policy_index, items = creation
-    insert_stat(connection, account, container, timestamp, timestamp, policy_index, replica_id, items)
-
-
 def _merge_pending(connection: Connection, items: Sequence[_Pending]) -> None:
     if rows := _rows_among(items):
         merge_object_rows(connection, rows)
     for step in (item for item in items if isinstance(item, DeletionStep)):
         if step.kind == DELETED:
-            _delete_finally(connection, read_info(connection), step.timestamp)
+            delete_finally(connection, read_info(connection), step.timestamp)
         else:
             closing = meta.with_timestamp([(CLOSED_ITEM, step.value)], step.timestamp)
             update_metadata(connection, read_info(connection), closing)
@@ -91,101 +105,13 @@ SHARDING = "sharding"
 SHARDED = "sharded"
 COLLAPSED = "collapsed"
 
-SYNC_TO = "X-Container-Sync-To"
-_INFO = (
-    f"SELECT {', '.join(schema.INFO_COLUMNS)}, object_count, bytes_used, 0, {current.IS_DERIVED} FROM container_stat"
-)
 _ROWS = f"SELECT {', '.join(ObjectRow._fields)} FROM object"
-_ALL_POLICIES = "SELECT coalesce(sum(object_count), 0), coalesce(sum(bytes_used), 0) FROM policy_stat"
 
-_UNLISTED_SHIFT = 32
 
 _SET_REPORTED = (
     "UPDATE container_info SET reported_put_timestamp = ?, reported_delete_timestamp = ?, "
     "reported_object_count = ?, reported_bytes_used = ?"
 )
-
-
-class ContainerStat(NamedTuple):
-    """The row of the container_stat view: the columns of container_info, and the counts of the container's policy.
-
-    object_count: All live rows. They decide whether the container is empty, and whether it is sharded.
-    unlisted_count: Those among them that are noncurrent entries, or current ones that are not shown (current.py).
-    has_entries: Whether this database derives current rows.
-    """
-
-    account: str
-    container: str
-    created_at: str
-    put_timestamp: str
-    delete_timestamp: str
-    reported_put_timestamp: str
-    reported_delete_timestamp: str
-    reported_object_count: int
-    reported_bytes_used: int
-    hash: str
-    id: str
-    status: str
-    status_changed_at: str
-    metadata: str
-    x_container_sync_point1: int
-    x_container_sync_point2: int
-    storage_policy_index: int
-    reconciler_sync_point: int
-    object_count: int
-    bytes_used: int
-    unlisted_count: int = 0
-    has_entries: bool = False
-
-    @property
-    def listed_count(self) -> int:
-        """The number of objects that clients see."""
-        return max(self.object_count - self.unlisted_count, 0)
-
-    @property
-    def count_to_report(self) -> int:
-        """The value for reported_object_count, which differs whenever a report is due.
-
-        A shard reports both of its counts to its root. An account takes a deleted container without objects for gone,
-        so a deleted container with rows counts at least one.
-        """
-        if self.unlisted_count and not shards.is_root(self):
-            return self.object_count + (self.unlisted_count << _UNLISTED_SHIFT)
-        return self.listed_count or int(self.object_count > 0 and self.was_deleted)
-
-    def with_counts(self, object_count: int, bytes_used: int, unlisted_count: int) -> ContainerStat:
-        return self._replace(object_count=object_count, bytes_used=bytes_used, unlisted_count=unlisted_count)
-
-    @property
-    def was_deleted(self) -> bool:
-        """Whether a DELETE has followed the last PUT."""
-        return NEVER != self.delete_timestamp > self.put_timestamp
-
-    @property
-    def is_deleted(self) -> bool:
-        is_empty_for_good = not self.object_count or is_confirmed(self.delete_timestamp)
-        return is_empty_for_good and self.was_deleted
-
-    @property
-    def is_revived(self) -> bool:
-        """Whether the container was deleted, and exists only because it has object rows."""
-        return self.was_deleted and not self.is_deleted
-
-    @property
-    def path(self) -> str:
-        """The path account/container, which is also the name of the container's own shard range."""
-        return f"{self.account}/{self.container}"
-
-    @property
-    def last_report(self) -> acknowledged.Report:
-        put, delete = self.reported_put_timestamp, self.reported_delete_timestamp
-        return put, delete, self.reported_object_count, self.reported_bytes_used
-
-
-@dataclass(frozen=True, slots=True)
-class ContainerPolicyUsage:
-    object_count: int
-    bytes_used: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -496,7 +422,7 @@ class ContainerBroker:
 
         def change(connection: Connection) -> tuple[ContainerStat, list[bytes] | None]:
             before = read_totals(connection)
-            if before.is_deleted or (if_empty and _has_objects(connection, before)):
+            if before.is_deleted or (if_empty and has_objects(connection, before)):
                 return before, []
             _merge_pending(connection, [step])
             return read_totals(connection), _records_of(connection, before, step)
@@ -522,11 +448,11 @@ class ContainerBroker:
         def change(connection: Connection) -> tuple[DeleteResult, list[bytes] | None]:
             before = read_totals(connection)
             existed = not before.is_deleted
-            if not needs_no_check and (not is_retiring_empty or _has_objects(connection, before)):
+            if not needs_no_check and (not is_retiring_empty or has_objects(connection, before)):
                 return DeleteResult(before, existed, is_empty=False), []
-            if closed_since and not before.was_deleted and _reopened_at(before) > closed_since:
+            if closed_since and not before.was_deleted and reopened_at(before) > closed_since:
                 return DeleteResult(before, existed, is_empty=True, is_reopened=True), []
-            (_delete_finally if is_final else mark_deleted)(connection, before, timestamp)
+            (delete_finally if is_final else mark_deleted)(connection, before, timestamp)
             after = read_info(connection)
             result = DeleteResult(after.with_counts(0, 0, 0) if is_checked else after, existed, True, closed_at(before))
             return result, _records_of(connection, before, DeletionStep(DELETED, timestamp))
@@ -623,107 +549,8 @@ def page_of(
     return page._replace(seal=seals.seal_of(connection)) if with_seal else page
 
 
-def closed_at(info: ContainerStat) -> str:
-    """Returns the timestamp with which a container has been closed for its deletion, or "" if it is open."""
-    value, timestamp = meta.parse(info.metadata).get(CLOSED_ITEM, ("", ""))
-    return timestamp if value else ""
-
-
-def _reopened_at(info: ContainerStat) -> str:
-    value, timestamp = meta.parse(info.metadata).get(CLOSED_ITEM, ("", ""))
-    return "" if value else timestamp
-
-
-def with_last_report(info: ContainerStat, path: str | None) -> ContainerStat:
-    """Completes the stat row of the file at `path` with the report that acknowledge() has recorded. Blocks."""
-    if path is None or info.last_report != acknowledged.NEVER:
-        return info
-    put, delete, count, size = acknowledged.read(path, info.id, info.storage_policy_index) or acknowledged.NEVER
-    return info._replace(
-        reported_put_timestamp=put,
-        reported_delete_timestamp=delete,
-        reported_object_count=count,
-        reported_bytes_used=size,
-    )
-
-
 def new_replica_id(database: Database) -> str:
     return database.location.new_replica_id()
-
-
-def initialize(
-    connection: Connection,
-    account: str,
-    container: str,
-    put_timestamp: Timestamp,
-    now: Timestamp,
-    policy_index: int,
-    new_id: str,
-    items: meta.Metadata,
-) -> None:
-    """Creates the tables and the stat row of a new container."""
-    schema.create_tables(connection)
-    insert_stat(connection, account, container, put_timestamp, now, policy_index, new_id, items)
-
-
-def insert_stat(
-    connection: Connection,
-    account: str,
-    container: str,
-    put_timestamp: Timestamp,
-    now: Timestamp,
-    policy_index: int,
-    new_id: str,
-    items: meta.Metadata,
-) -> None:
-    """Inserts the stat row of a new container into empty tables."""
-    connection.execute(
-        "INSERT INTO container_info (account, container, created_at, id, put_timestamp, status_changed_at, "
-        "storage_policy_index, metadata) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
-        (
-            account,
-            container,
-            now.internal,
-            new_id,
-            put_timestamp.internal,
-            put_timestamp.internal,
-            policy_index,
-            meta.text_of(items) if items else "",
-        ),
-    )
-    connection.execute("INSERT INTO policy_stat (storage_policy_index) VALUES (?)", (policy_index,))
-
-
-def read_info(connection: Connection) -> ContainerStat:
-    """Returns the stat row. Raises MissingStat."""
-    row = connection.execute(_INFO).fetchone()
-    if row is None:
-        raise MissingStat
-    info = ContainerStat._make(row)
-    if info.delete_timestamp != NEVER:
-        info = info._replace(delete_timestamp=valid_deletion(info.put_timestamp, info.delete_timestamp))
-    if info.has_entries:
-        if not connection.in_transaction:  # Both counts must be those of one moment.
-            with read_transaction(connection):
-                return read_info(connection)
-        info = info._replace(unlisted_count=current.unlisted_count(connection), has_entries=True)
-    if not spans_policies(info.account, info.metadata):
-        return info
-    object_count, bytes_used = connection.execute(_ALL_POLICIES).fetchone()
-    return info._replace(object_count=object_count, bytes_used=bytes_used)
-
-
-def read_totals(connection: Connection) -> ContainerStat:
-    """Returns the stat row like read_info(), but with the counts of the shards for a sharded root."""
-    info = read_info(connection)
-    if not shards.has_ranges(connection):
-        return info
-    if (managed := shards.map_state(connection)).generation:
-        counted = info.with_counts(managed.object_count, managed.bytes_used, managed.unlisted_count)
-        return counted if managed.is_retired and shards.is_root(info) else info
-    if not (shards.is_finished(connection) and shards.is_root(info)):
-        return info
-    return info.with_counts(*shards.usage(connection), shards.unlisted_count(connection))
 
 
 def _read_state(connection: Connection, epoch: str | None) -> ContainerState:
@@ -752,104 +579,7 @@ def _state(connection: Connection, epoch: str | None) -> ContainerState:
     )
 
 
-def read_policies(connection: Connection) -> dict[int, ContainerPolicyUsage]:
-    return {
-        index: ContainerPolicyUsage(*usage)
-        for index, *usage in connection.execute(
-            "SELECT storage_policy_index, object_count, bytes_used FROM policy_stat ORDER BY 1"
-        )
-    }
-
-
-def is_empty(connection: Connection) -> bool:
-    """Returns whether no policy has objects. Misplaced objects count, or they would be lost with the container."""
-    query = "SELECT 1 FROM policy_stat WHERE object_count > 0 LIMIT 1"
-    return connection.execute(query).fetchone() is None
-
-
-def raise_timestamp(connection: Connection, column: str, timestamp: Timestamp) -> None:
-    """Sets a timestamp column to `timestamp`, unless the column already holds a newer one."""
-    raise_time(connection, "container_info", column, timestamp.internal)
-
-
-def mark_deleted(connection: Connection, info: ContainerStat, timestamp: Timestamp) -> None:
-    """Records a deletion. If the container's last PUT is older than the deletion, its metadata is removed too."""
-    raise_timestamp(connection, "delete_timestamp", timestamp)
-    if info.put_timestamp < timestamp.internal:
-        blank = meta.cleared_for_deletion(meta.parse(info.metadata), timestamp, meta.KEPT_AT_DELETE)
-        connection.execute(
-            "UPDATE container_info SET metadata = ?, status_changed_at = max(status_changed_at, ?)",
-            (meta.text_of(blank), timestamp.internal),
-        )
-        current.follow_policy(connection)
-
-
-def _delete_finally(connection: Connection, info: ContainerStat, timestamp: Timestamp) -> None:
-    """Works like mark_deleted(), but a newer PUT counts as having created the container again."""
-    mark_deleted(connection, info, timestamp)
-    if info.put_timestamp > timestamp.internal:
-        update_metadata(
-            connection, info, meta.cleared_for_deletion(meta.parse(info.metadata), timestamp, meta.KEPT_AT_DELETE)
-        )
-
-
-def _has_objects(connection: Connection, info: ContainerStat) -> bool:
-    return not is_empty(connection) or (shards.is_root(info) and shards.any_shard_has_objects(connection))
-
-
 def _records_of(connection: Connection, info: ContainerStat, step: DeletionStep) -> list[bytes] | None:
     """Returns None for a container with shards or links, whose upkeep reads only the committed state."""
     is_plain = not (sync_links.may_have_link(info.metadata) or shards.has_ranges(connection))
     return [step.record] if is_plain else None
-
-
-def set_policy(connection: Connection, info: ContainerStat, index: int, changed_at: str) -> None:
-    """Changes the container's storage policy. The rows of the previous policy become misplaced."""
-    if index == info.storage_policy_index:
-        return
-    connection.execute(
-        "UPDATE container_info SET storage_policy_index = ?, status_changed_at = ?, reconciler_sync_point = -1",
-        (index, changed_at),
-    )
-    connection.execute("INSERT OR IGNORE INTO policy_stat (storage_policy_index) VALUES (?)", (index,))
-    current.follow_policy(connection)
-
-
-def update_metadata(
-    connection: Connection,
-    info: ContainerStat,
-    items: meta.Metadata,
-    check: Callable[[meta.Metadata], None] = lambda metadata: None,
-) -> None:
-    """Merges items into the metadata. `check` receives the merged metadata and may raise to reject it."""
-    if not items:
-        return
-    before = meta.parse(info.metadata)
-    result = meta.merged(before, items)
-    check(result)
-    connection.execute("UPDATE container_info SET metadata = ?", (meta.text_of(result),))
-    restart_sync(connection, before, result)
-    follow_move(connection, before, result)
-
-
-def follow_move(connection: Connection, before: meta.Metadata, after: meta.Metadata) -> None:
-    """Adopts the policy in a new record of a move, whether a request or replication has brought it (moved.py)."""
-    if after.get(MOVE_HEADER) == before.get(MOVE_HEADER):
-        return
-    current.follow_policy(connection)
-    info = read_info(connection)
-    move = move_in(info.metadata)
-    if move is None:
-        return
-    if not before.get(MOVE_HEADER, [""])[0] and len(read_policies(connection)) > 1:
-        merge_policies(connection, info.storage_policy_index)
-    if move.policy != info.storage_policy_index:
-        set_policy(connection, info, move.policy, info.status_changed_at)
-        # The counts are unchanged, but the account must book them under the new policy.
-        connection.execute("UPDATE container_info SET reported_put_timestamp = '0'")
-
-
-def restart_sync(connection: Connection, before: meta.Metadata, after: meta.Metadata) -> None:
-    """Restarts container sync at the first row if the target has changed, whether by a request or by replication."""
-    if any(after.get(name, [""])[0] != before.get(name, [""])[0] for name in (SYNC_TO, sync_links.SYNCED_SHARD)):
-        connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")

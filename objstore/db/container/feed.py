@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from objstore.core.entry_bounds import routing_name
 from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
 from objstore.db.container import shards
-from objstore.db.container.broker import read_info
 from objstore.db.container.origins import read_origins
+from objstore.db.container.stat import read_info
 from objstore.db.sync_points import max_row
 from objstore.runtime.disk.sql import Connection
 from objstore.wire.row_feed import (

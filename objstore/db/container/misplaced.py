@@ -9,8 +9,8 @@ from dataclasses import dataclass
 
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import decode
-from objstore.db.container.broker import read_info
 from objstore.db.container.shards import root_of
+from objstore.db.container.stat import read_info
 from objstore.db.sync_points import max_row
 from objstore.runtime.disk.sql import Connection
 

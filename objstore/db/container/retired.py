@@ -13,8 +13,8 @@ from objstore.db import page_checksums
 from objstore.db.account.schema import NO_HASH, columns
 from objstore.db.connection import connect, read_transaction, retry_while_busy
 from objstore.db.container import current, schema, seals, shards
-from objstore.db.container.broker import read_info
 from objstore.db.container.generations import COPIED
+from objstore.db.container.stat import read_info
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.sync_points import OUTGOING, raise_sync_points, sync_point

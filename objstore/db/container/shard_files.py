@@ -13,7 +13,8 @@ from objstore.db import metadata as meta
 from objstore.db import page_checksums, range_copy
 from objstore.db.connection import connect
 from objstore.db.container import current, imported_ids, origins, seals, shards
-from objstore.db.container.broker import initialize, read_info
+from objstore.db.container.stat import read_info
+from objstore.db.container.stat_changes import initialize
 from objstore.db.file_copy import run_program
 from objstore.db.live_copy import is_large
 from objstore.db.sync_points import max_row, sync_points

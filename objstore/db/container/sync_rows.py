@@ -15,9 +15,9 @@ from typing import NamedTuple
 from objstore.core.entry_bounds import after_entries
 from objstore.core.timestamp import ZERO, Timestamp, decode
 from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerStat, read_info
 from objstore.db.container.moved import read_spans_policies
 from objstore.db.container.shards import is_root
+from objstore.db.container.stat import ContainerStat, read_info
 from objstore.db.container.sync_links import SYNCED_SHARD
 from objstore.runtime.disk.sql import Connection
 

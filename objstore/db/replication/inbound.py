@@ -19,8 +19,8 @@ from objstore.core.object_row import ObjectRow
 from objstore.db import metadata as meta
 from objstore.db.account import broker
 from objstore.db.connection import connect, identity_of, is_operational, retry_while_busy
-from objstore.db.container import broker as container
-from objstore.db.container import seals, shards
+from objstore.db.container import seals, shards, stat_changes
+from objstore.db.container import stat as container_stat
 from objstore.db.container.moved import move_in
 from objstore.db.container.origins import merge_copied_rows, read_origins
 from objstore.db.database import Database
@@ -52,8 +52,8 @@ def merge_remote_state(connection: Connection, datadir: str, remote: DatabaseSta
     if merged != known:
         connection.execute(f"UPDATE {_STAT[datadir]} SET metadata = ?", (meta.text_of(merged),))
         if datadir == CONTAINERS:
-            container.restart_sync(connection, known, merged)
-            container.follow_move(connection, known, merged)
+            stat_changes.restart_sync(connection, known, merged)
+            stat_changes.follow_move(connection, known, merged)
     if datadir == CONTAINERS:
         _resolve_policy(connection, before, remote, now)
     if before.hash == remote.hash:
@@ -130,7 +130,7 @@ def merge_database_file(connection: Connection, other: Connection, datadir: str,
     connection.execute(f"UPDATE {_STAT[datadir]} SET metadata = ?", (meta.text_of(merged),))
     raise_sync_points(connection, points)
     if datadir == CONTAINERS:
-        container.follow_move(connection, meta.parse(ours.metadata), merged)
+        stat_changes.follow_move(connection, meta.parse(ours.metadata), merged)
         seals.add_ranges(
             connection, [each._replace(fence=0, seal=0) for each in seals.read_ranges(other) if each.closed]
         )
@@ -280,7 +280,7 @@ def _change_file[T](fs: Fs, path: str, change: Callable[[Connection], T]) -> T:
 
 
 def _info(connection: Connection, datadir: str) -> Any:
-    return broker.read_info(connection) if datadir == ACCOUNTS else container.read_info(connection)
+    return broker.read_info(connection) if datadir == ACCOUNTS else container_stat.read_info(connection)
 
 
 def _merge_timestamps(connection: Connection, datadir: str, remote: DatabaseState, now: str) -> None:
@@ -302,11 +302,13 @@ def _merge_timestamps(connection: Connection, datadir: str, remote: DatabaseStat
         )
 
 
-def _resolve_policy(connection: Connection, before: container.ContainerStat, remote: DatabaseState, now: str) -> None:
+def _resolve_policy(
+    connection: Connection, before: container_stat.ContainerStat, remote: DatabaseState, now: str
+) -> None:
     """before: The local state without the remote timestamps, with which it would pass for the remote's recreation."""
     if remote.policy_index is None or remote.status_changed_at is None:
         return
-    info = container.read_info(connection)
+    info = container_stat.read_info(connection)
     if info.storage_policy_index == remote.policy_index or move_in(info.metadata) is not None:
         return
     ours = PolicyClaim(
@@ -324,4 +326,4 @@ def _resolve_policy(connection: Connection, before: container.ContainerStat, rem
         remote.object_count or 0,
     )
     if winner(ours, theirs) is theirs:
-        container.set_policy(connection, info, remote.policy_index, max(now, remote.status_changed_at))
+        stat_changes.set_policy(connection, info, remote.policy_index, max(now, remote.status_changed_at))

@@ -11,8 +11,8 @@ from typing import Any
 from objstore.core.object_row import ObjectRow
 from objstore.db.account import broker
 from objstore.db.connection import read_transaction
-from objstore.db.container import broker as container
 from objstore.db.container import shards
+from objstore.db.container import stat as container_stat
 from objstore.db.container.generations import MapState
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow
@@ -87,7 +87,7 @@ def local_state(connection: Connection, datadir: str) -> LocalState:
 
 
 def _state(connection: Connection, is_account: bool) -> LocalState:
-    info: Any = broker.read_info(connection) if is_account else container.read_totals(connection)
+    info: Any = broker.read_info(connection) if is_account else container_stat.read_totals(connection)
     shard_max_row = -1 if is_account else max_row(connection, "shard_range")
     return LocalState(
         account=info.account,

@@ -25,7 +25,9 @@ from objstore.db import attributes
 from objstore.db import metadata as meta
 from objstore.db.connection import read_transaction
 from objstore.db.container import misplaced, shards
-from objstore.db.container.broker import KIND, SYNC_TO, ContainerStat, read_info, with_last_report
+from objstore.db.container.broker import KIND
+from objstore.db.container.stat import ContainerStat, read_info, with_last_report
+from objstore.db.container.stat_changes import SYNC_TO
 from objstore.db.database import STALE_READ_WAIT_S, Database, Databases
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.maintenance.reclaim import OldestEntries, oldest_entries

@@ -47,7 +47,6 @@ from objstore.daemon.pass_ import (
     UNDELIVERED,
     Counts,
     Pass,
-    PassJob,
     PassReport,
     PassScope,
     RestRule,
@@ -60,9 +59,19 @@ from objstore.db.maintenance.reclaim import Cutoffs, reclaim
 from objstore.db.replication import outbound
 from objstore.db.replication.outbound import LocalState
 from objstore.peers.database_replication import DatabaseLocation
-from objstore.replication.backfill import Backfill, StalePartitions
+from objstore.replication.backfill import Backfill
 from objstore.replication.databases.comparison import PartitionProgress, SummaryComparison
 from objstore.replication.databases.healing import DatabaseHealer
+from objstore.replication.databases.jobs import (
+    DatabaseBackfillJob,
+    DatabaseHealingJob,
+    DatabaseJob,
+    DatabaseLayoutJob,
+    DatabaseSummaryJob,
+    DatabaseTokenCheckJob,
+    ReplicateJob,
+    UnreadableDatabasesJob,
+)
 from objstore.replication.databases.plan import PeerStatus, may_reclaim, may_remove_handoff
 from objstore.replication.databases.relocation import relocate, unmoved
 from objstore.replication.databases.removal import remove_empty, remove_old_copies, remove_unchanged
@@ -95,79 +104,6 @@ _MOVED_AT_A_TIME = 100
 _INSPECTED_AT_A_TIME = 20
 HANDOFFS_MAX = 1
 """The number of handoffs that receive a database in one pass, in place of one primary whose drive is unavailable."""
-
-
-@dataclass(frozen=True, slots=True)
-class DatabaseJob(PassJob):
-    """The replication of one database.
-
-    together: None if this drive is not a primary of the database.
-    silent: The drive IDs of the peers that have just failed to respond, and are left out.
-    """
-
-    location: Location
-    together: PartitionProgress | None = None
-    silent: frozenset[int] = frozenset()
-
-
-@dataclass(frozen=True, slots=True)
-class DatabaseSummaryJob(PassJob):
-    """A comparison of the databases in some primary partitions with those of the peers."""
-
-    path: str
-    partitions: tuple[int, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class DatabaseTokenCheckJob(PassJob):
-    """A check of change tokens with the peers.
-
-    partitions: The partitions that are cached as in sync and have not changed locally.
-    suspects: Cached partitions in which the scrubber has found an out-of-band change.
-    """
-
-    path: str
-    partitions: tuple[int, ...]
-    suspects: tuple[int, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class UnreadableDatabasesJob(PassJob):
-    """A job that reports an unavailable or unreadable drive."""
-
-    reason: str
-
-
-@dataclass(frozen=True, slots=True)
-class DatabaseBackfillJob(PassJob):
-    """The backfill of a drive that may lack data that it has acknowledged."""
-
-    lacking: StalePartitions
-
-
-@dataclass(frozen=True, slots=True)
-class DatabaseLayoutJob(PassJob):
-    """The work of a drive for a new state of the ring's partition power."""
-
-    path: str
-
-
-@dataclass(frozen=True, slots=True)
-class DatabaseHealingJob(PassJob):
-    """The inspection of databases that have markers or do not match their second copies, and their healing."""
-
-    locations: tuple[Location, ...]
-
-
-ReplicateJob = (
-    DatabaseJob
-    | DatabaseHealingJob
-    | DatabaseSummaryJob
-    | DatabaseTokenCheckJob
-    | DatabaseBackfillJob
-    | DatabaseLayoutJob
-    | UnreadableDatabasesJob
-)
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,7 @@ import pytest
 
 from objstore.db.account import broker
 from objstore.db.container import broker as container
+from objstore.db.container import stat_changes
 from objstore.db.container.shards import merge_ranges
 from objstore.db.database import Databases
 from objstore.db.replication.outbound import local_state
@@ -82,7 +83,7 @@ def database_as_recorded(tmp_path, sender, talk):
         if is_account:
             broker.initialize(connection, *names, NOW, NOW, own_id, {})
         else:
-            container.initialize(connection, *names, NOW, NOW, more[2], own_id, {})
+            stat_changes.initialize(connection, *names, NOW, NOW, more[2], own_id, {})
             merge_ranges(connection, [shard_range_of(item) for item in ranges])
             connection.execute("UPDATE container_info SET status_changed_at = ?", (more[0],))
             connection.execute("UPDATE policy_stat SET object_count = ?", (more[1] - len(live(rows)),))

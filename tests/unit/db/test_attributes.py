@@ -13,7 +13,8 @@ from objstore.container.passes.lifecycle.discovery import names_if_has_rules
 from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.report_state import IN_DOUBT, is_in_doubt, needs_report
 from objstore.container.template import ContainerTemplate
-from objstore.db.container.broker import read_info, set_policy
+from objstore.db.container.stat import read_info
+from objstore.db.container.stat_changes import set_policy
 from objstore.db.maintenance.snapshot import read_snapshot
 from objstore.db.replication import summary
 from objstore.db.replication.inbound import assign_new_id

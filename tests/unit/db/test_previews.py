@@ -10,7 +10,8 @@ import pytest
 from objstore.core.entries import entry_name
 from objstore.core.listing import Selection
 from objstore.db import database as database_module
-from objstore.db.container.broker import closed_at, page_of, read_info
+from objstore.db.container.broker import page_of
+from objstore.db.container.stat import closed_at, read_info
 from objstore.db.database import Database
 from objstore.db.pending import records
 from objstore.db.pending.journal import JournalAppend, RowJournal, journal_of

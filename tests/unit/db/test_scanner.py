@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from objstore.db import scanner
-from objstore.db.container.broker import read_info
+from objstore.db.container.stat import read_info
 from objstore.db.location import CONTAINERS
 from objstore.db.scanner import DatabaseScanner, UnreadableDatabase, read_file
 from tests.support.clock import SimClock

@@ -18,7 +18,7 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.daemon.pass_ import PassJob, PassScope
 from objstore.db import on_disk
 from objstore.db.container import shards
-from objstore.db.container.broker import read_totals
+from objstore.db.container.stat import read_totals
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.replication.summary import committed_stat_of
 from objstore.db.scanner import RESULTS_MAX, DatabaseScanner, UnreadableDatabase, read_file

@@ -48,7 +48,8 @@ from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, P
 from objstore.db import damage, on_disk
 from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.container import acknowledged
-from objstore.db.container.broker import KIND, ContainerBroker, ContainerStat
+from objstore.db.container.broker import KIND, ContainerBroker
+from objstore.db.container.stat import ContainerStat
 from objstore.db.database import Database, Databases
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.on_disk import FileSignature, file_signature

@@ -17,7 +17,8 @@ from objstore.core.listing import OF_VERSIONS, Selection
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp, decode
 from objstore.db import metadata
-from objstore.db.container.broker import ContainerBroker, ContainerStat
+from objstore.db.container.broker import ContainerBroker
+from objstore.db.container.stat import ContainerStat
 from objstore.peers.fragment_calls import NamedObject
 from objstore.peers.node_client import Reply
 from objstore.replication.fragments.containers import ContainerChecks, ContainerFate

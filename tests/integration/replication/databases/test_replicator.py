@@ -17,8 +17,8 @@ from objstore.http.client.api import request
 from objstore.peers import database_replication
 from objstore.peers.database_replication import DatabaseLocation
 from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.jobs import DatabaseJob
 from objstore.replication.databases.plan import PeerStatus
-from objstore.replication.databases.replicator import DatabaseJob
 from objstore.ring.model import Ring
 from objstore.runtime.concurrency.background_steps import BackgroundSteps
 from objstore.runtime.concurrency.bounded_map import bounded_map

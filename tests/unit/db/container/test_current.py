@@ -13,8 +13,9 @@ from objstore.core.replicas import postponed_tombstone
 from objstore.db import metadata as meta
 from objstore.db.connection import chexor_all, connect
 from objstore.db.container import current, entry_sql, listing, shard_files
-from objstore.db.container.broker import read_info, set_policy, update_metadata
 from objstore.db.container.feed import read_feed
+from objstore.db.container.stat import read_info
+from objstore.db.container.stat_changes import set_policy, update_metadata
 from objstore.db.location import CONTAINERS
 from objstore.db.maintenance.audit import miscount, recount
 from objstore.db.maintenance.reclaim import reclaim
