@@ -17,7 +17,7 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from objstore.cluster.local.servers import read_servers
-from objstore.config.cluster import load_cluster
+from objstore.config.cluster import PACKED_MODULE, load_cluster
 from tests.promises import answers, everything, features, releases
 from tests.promises.answers import Question, Reply
 from tests.support import encryption, ports
@@ -68,7 +68,7 @@ def make(program: Path, name: str, work: Path) -> None:
     (cluster.directory.etc / "container-sync-realms.conf").write_text(realms)
     # With two replicas, strong consistency would refuse the writes that are made while a node is down.
     cluster.configure_cluster("objstore", "consistency", "available")
-    packs = load_cluster(cluster.directory.etc).policies.default.has_packed_objects
+    packs = PACKED_MODULE in cluster.directory.swift_conf.read_text()
     if packs:
         cluster.use_engine("")
     with cluster:

@@ -1,4 +1,4 @@
-"""kept.txt lists everything that any release has offered (surface.py), one item per line. It only grows."""
+"""kept.txt lists everything that any release has offered (surface.py), one item per line."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
@@ -8,7 +8,7 @@ from tests.promises.surface import Offer
 FILE = Path(__file__).with_name("kept.txt")
 _HEAD = """\
 # What releases have offered, and every later one has (tests/promises/surface.py says how to read a line).
-# Add what is new, and never take a line away:   python -m tests.promises
+# Add what is new, with python -m tests.promises. Remove a line only if the changelog has its upgrade step.
 """
 
 

@@ -1,4 +1,4 @@
-"""The uploads in the directories of earlier releases need only the native protocol after their conversion."""
+"""The uploads in the directories of earlier releases can be continued and released after the upgrade."""
 
 import json
 from contextlib import ExitStack
@@ -14,7 +14,7 @@ from objstore.runtime.process import shutdown
 from tests.promises.test_directories import NAMES
 from tests.promises.upgraded import stored_cluster
 from tests.support.cluster import until
-from tests.support.old_uploads import KnownUpload, only_native
+from tests.support.old_uploads import KnownUpload
 from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import ProxyClient
 
@@ -37,24 +37,23 @@ def s3(request, tmp_path, directory_ports):
 
 
 def test_the_open_upload_is_continued_and_the_completed_one_is_released(s3):
-    with only_native(s3):
-        upload = KnownUpload(s3, "uploads", "open", s3.request("GET", "/uploads", "uploads").text("UploadId"))
-        assert upload.list_parts().texts("PartNumber") == ["1", "2"]
-        assert [upload.put(2, b"new 2").status, upload.put(3, b"new 3").status] == [200, 200]
-        assert [upload.complete().status, upload.complete().status] == [200, 200]
-        assert s3("GET", "uploads", "open").body == b"part 1new 2new 3"
+    upload = KnownUpload(s3, "uploads", "open", s3.request("GET", "/uploads", "uploads").text("UploadId"))
+    assert upload.list_parts().texts("PartNumber") == ["1", "2"]
+    assert [upload.put(2, b"new 2").status, upload.put(3, b"new 3").status] == [200, 200]
+    assert [upload.complete().status, upload.complete().status] == [200, 200]
+    assert s3("GET", "uploads", "open").body == b"part 1new 2new 3"
 
-        assert s3("GET", "uploads", "complete", query={"partNumber": "2"}).body == b"part 2"
-        wanted = {"x-amz-object-attributes": "ObjectParts"}
-        assert s3("GET", "uploads", "complete", query={"attributes": ""}, headers=wanted).texts("Size") == ["6", "6"]
-        assert s3.deleted_later == []
-        assert s3("DELETE", "uploads", "complete").status == 204
+    assert s3("GET", "uploads", "complete", query={"partNumber": "2"}).body == b"part 2"
+    wanted = {"x-amz-object-attributes": "ObjectParts"}
+    assert s3("GET", "uploads", "complete", query={"attributes": ""}, headers=wanted).texts("Size") == ["6", "6"]
+    assert s3.deleted_later == []
+    assert s3("DELETE", "uploads", "complete").status == 204
 
-        def names():
-            path = f"/v1/{ACCOUNT}/{hidden_container('uploads')}"
-            listing = s3.swift.get(path, {"x-backend-allow-reserved-names": "true"}, query="format=json")
-            return {row["name"] for row in json.loads(listing.body) if upload.id not in row["name"]}
+    def names():
+        path = f"/v1/{ACCOUNT}/{hidden_container('uploads')}"
+        listing = s3.swift.get(path, {"x-backend-allow-reserved-names": "true"}, query="format=json")
+        return {row["name"] for row in json.loads(listing.body) if upload.id not in row["name"]}
 
-        # The cluster's own expirer may release the parts first.
-        until(lambda: {name for _, name in s3.deleted_later} >= names(), "the old parts are released")
-        assert s3("GET", "uploads", "open").body == b"part 1new 2new 3"
+    # The cluster's own expirer may release the parts first.
+    until(lambda: {name for _, name in s3.deleted_later} >= names(), "the old parts are released")
+    assert s3("GET", "uploads", "open").body == b"part 1new 2new 3"

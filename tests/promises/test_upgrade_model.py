@@ -13,12 +13,11 @@ import pytest
 from tests.model.driver import CHANGES, POLICIES
 from tests.model.generator import generate
 from tests.model.processes import RealClusters
-from tests.model.program import SITES, Program, step
+from tests.model.program import Program, step
 from tests.model.runner import Mismatch, Runner
 from tests.model.spec.store import PART_BYTES_MIN
 from tests.promises import releases, upgraded
 from tests.promises.test_upgrade import REPLICATORS, have_same_rings, installed, wait_until_in_sync
-from tests.sim.new_cluster import SWIFT_FORMAT
 from tests.support.cluster import TODAY, Cluster, until
 from tests.support.machines import Machines
 from tests.support.sites import default_key
@@ -71,24 +70,24 @@ class UpgradingRunner(Runner):
     def _do_upgrade(self, at):
         self.run(step("audit"))
         self.driver.upgrade()
-        self.model.native_sites = SITES
+        self.model.has_links = False
         self.model.tick()
         self.run(step("audit"))
 
 
-def program_of(seed, *, has_links):
+def program_of(seed):
     """Joins two programs. The first leaves an open upload, which the second completes."""
-    before, after = (generate(each, has_calendar=False, only=_FEATURES, native=()) for each in (seed, seed + 1000))
+    before, after = (generate(each, has_calendar=False, only=_FEATURES) for each in (seed, seed + 1000))
     steps = [each for each in before.steps if each.name not in _ONLY_TODAY]
     steps += [step("begin_upload", key="a", data=2001), step("put_part", upload=0, number=1, data=2002, size=3000)]
     steps += [step("upgrade"), step("put_part", upload=0, number=2, data=2003, size=20), step("complete", upload=0)]
     steps += [each for each in after.steps if each.name not in _ONLY_TODAY]
-    return Program({"native": () if has_links else SITES}, steps)
+    return Program({}, steps)
 
 
 def configured(cluster, release, *, has_links, encrypts):
     if has_links and release > "0.4":
-        cluster.configure_cluster("objstore", "stored_format", SWIFT_FORMAT)
+        cluster.configure_cluster("objstore", "stored_format", 4)
     cluster.configure("filter:s3api", "min_segment_size", PART_BYTES_MIN)
     cluster.configure("filter:encryption", "encrypt", "all" if encrypts else "requested")
     cluster.configure("app:proxy-server", "error_suppression_interval", 1)
@@ -100,12 +99,13 @@ def configured(cluster, release, *, has_links, encrypts):
     return cluster
 
 
-def play(program, driver):
+def play(program, driver, *, has_links):
     runner = UpgradingRunner(driver)
+    runner.model.has_links = has_links
     try:
         runner.play(program)
     except Mismatch as mismatch:
-        pytest.fail("\n".join([*runner.log, f"{'after' if runner.model.native_sites else 'before'}: {mismatch}"]))
+        pytest.fail("\n".join([*runner.log, f"{'after' if runner.counts['upgrade'] else 'before'}: {mismatch}"]))
     assert runner.counts["upgrade"] == 1 and runner.counts["complete"]
 
 
@@ -135,7 +135,7 @@ def test_one_machine(release, seed, traits, command_of, tmp_path):
     with ExitStack() as stack:
         stack.callback(cluster.close)
         configured(cluster, release, has_links=has_links, encrypts=encrypts).start("--no-daemons")
-        play(program_of(seed, has_links=has_links), UpgradedStore(tmp_path, stack, [cluster]))
+        play(program_of(seed), UpgradedStore(tmp_path, stack, [cluster]), has_links=has_links)
 
 
 @pytest.mark.parametrize(
@@ -158,4 +158,4 @@ def test_three_machines(release, seed, traits, command_of, tmp_path):
             machine.reload()  # Else servers look for new rings every 15 s.
         wait_until_in_sync(machines.all)
         restart(machines.all, command_of(release), "--no-daemons")
-        play(program_of(seed, has_links=has_links), UpgradedStore(tmp_path, stack, machines.all))
+        play(program_of(seed), UpgradedStore(tmp_path, stack, machines.all), has_links=has_links)

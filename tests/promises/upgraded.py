@@ -4,9 +4,8 @@ import hashlib
 import json
 import time
 
-from objstore.config.cluster import load_cluster
-from objstore.core.policy import PACKED_ENGINE
-from objstore.core.upgrade_steps import ALL_STEPS
+from objstore.config.cluster import PACKED_MODULE, load_cluster
+from objstore.core.upgrade_steps import ALL_STEPS, RETIRED_KEYS
 from objstore.migrate.machine import Machine
 from objstore.migrate.survey import survey
 from objstore.runtime.disk import sql_header
@@ -56,7 +55,9 @@ def assert_same_responses(cluster, recorded):
 def assert_present_format(cluster):
     """The cluster is running. Nothing is left to confirm, convert or set."""
     settings, machine = load_cluster(cluster.directory.etc), Machine.of(cluster.directory)
-    assert settings.upgrade_steps == ALL_STEPS and {each.engine for each in settings.policies} == {PACKED_ENGINE}
+    assert settings.upgrade_steps == ALL_STEPS
+    text = cluster.directory.swift_conf.read_text("latin-1")
+    assert text.count(PACKED_MODULE) == len(settings.policies) and not any(key in text for key in RETIRED_KEYS)
     assert not machine.old_drives()
     until(lambda: not survey(machine).buckets, "no replica of a bucket refers to links")
 

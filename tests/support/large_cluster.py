@@ -19,7 +19,6 @@ from unittest.mock import patch
 
 from objstore.client.exchange import BoundedResponse, exchange_once
 from objstore.cluster.directory import STORAGE_KINDS
-from objstore.cluster.rebalance import foreign_nodes
 from objstore.cluster.rebalance.changes import AddDrives, NewDrive
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.node_addresses import address_of
@@ -72,7 +71,7 @@ class LargeCluster:
     def __enter__(self) -> LargeCluster:
         with ExitStack() as stack:
             stack.enter_context(self.agents)
-            for module in (channel, wrong_servers, foreign_nodes):
+            for module in (channel, wrong_servers):
                 stack.enter_context(patch.object(module, "exchange_once", self._exchange))
             stack.enter_context(patch.object(control, "send_command", _supervisor))
             self._found()

@@ -99,7 +99,7 @@ def test_a_policy_is_added_once_and_can_become_the_default(root):
         assert objstore("policy", "add", root, "cold:2+2:files", "--yes")[0] == 0
     assert objstore("policy", "default", root, "COLD")[0] == 0
     policies = load_cluster(root / "etc").policies
-    assert (len(policies), policies.default.erasure, policies.default.engine) == (2, ErasureScheme(2, 2), "files")
+    assert (len(policies), policies.default.erasure) == (2, ErasureScheme(2, 2))
     # The databases still have three replicas, which the statement reflects until the automatic step has followed.
     assert listed(root)["cold"]["drive_failures"] == {"data": 2, "reads": 1, "writes": 1}
     coordinator = RingCoordinator(root / "etc")

@@ -117,16 +117,6 @@ def test_one_drive_restores_every_file_and_reveals_none(site):
 
 
 @pytest.mark.long
-def test_a_cluster_that_has_not_confirmed_the_native_format_is_restored_without_it(site):
-    conf = site.directory.swift_conf
-    conf.write_text(conf.read_text().replace("stored_format = 6\n", ""))
-    assert site.keep() == []
-    site.lose()
-    assert "restored" in site.start("b", environ=site.key)
-    assert load_cluster(site.directory.etc).stored_format == 4
-
-
-@pytest.mark.long
 def test_up_says_once_what_to_keep(site):
     assert site.key["OBJSTORE_RECOVERY_KEY"] in site.first_output
     assert site.start() == ""

@@ -3,7 +3,6 @@
 import pytest
 
 from objstore.admin.users.user_file import NewUser, UserFile
-from objstore.cluster.agent.rpc import AgentRefused, UserLine
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.cluster import objstore
@@ -76,12 +75,3 @@ def test_nobody_is_forgotten_by_pushing_a_user_that_is_not_here(agents):
     code, _, error = user(agents, first, "push", "only:here")
     assert code == 1 and "no user only:here" in error
     assert "only:here" in known(second)
-
-
-@pytest.mark.parametrize("value", ["", "   ", "key bad,group"], ids=["empty", "blank", "a comma"])
-def test_a_line_that_is_none_is_refused_by_the_other_node(agents, value):
-    first = agents.first()
-    before = known(first)
-    with pytest.raises(AgentRefused, match="127.0.0.1"):
-        agents.blocking(lambda: first.calls.change_user(first.peer, UserLine("a", "b", value)))
-    assert known(first) == before

@@ -45,16 +45,6 @@ def test_a_round_exchanges_less_than_two_kilobytes_with_each_node(cluster):
     assert traffic.bytes.total() < 2000 * others_of(cluster)
 
 
-@pytest.mark.long
-def test_a_node_of_an_earlier_release_still_receives_the_whole_view(cluster):
-    del cluster.states[ip_of(3)]["fetches_view"]
-    with cluster.traffic() as first:
-        cluster.coordinator.round()
-    with cluster.traffic() as second:
-        cluster.coordinator.round()
-    assert second.bytes.total() - first.bytes.total() > 500 * others_of(cluster)
-
-
 def test_status_fetches_the_view_from_the_coordinator(cluster):
     cluster.down = {ip_of(5)}
     cluster.coordinator.round()

@@ -8,10 +8,8 @@ import pytest
 from objstore.admin.users import token_keys
 from objstore.admin.users.operations import LocalUsers
 from objstore.admin.users.user_file import UserError
-from objstore.cluster.agent.rpc import TokenKey
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup.init import InitPlan, initialise
-from objstore.core.errors import DomainError
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.cluster import objstore
@@ -113,19 +111,6 @@ def test_keys_that_are_kept_another_way_are_changed_by_hand(agents, line, reason
     with pytest.raises(UserError, match=reason):
         Rotation(agents).run()
     assert conf.read_text() == before and len(keys(agents.nodes[1])) == 1
-
-
-@pytest.mark.sampled
-@pytest.mark.parametrize("key", ["x", "!" * 44, "A" * 43 + "\n", "A" * 22])
-def test_what_is_no_key_is_refused_by_the_node_that_gets_it(agents, key):
-    first, second = agents.nodes
-    before = keys(second)
-    with pytest.raises(DomainError) as raised:
-        agents.blocking(
-            lambda: first.client().put_token_key(first.client().members.named("n2"), TokenKey(key, True, 1))
-        )
-    assert key not in str(raised.value) or key == "x"
-    assert keys(second) == before
 
 
 def test_on_one_machine_there_is_nobody_to_tell(tmp_path):

@@ -54,15 +54,6 @@ def test_a_node_that_joins_has_the_clusters_secrets_and_the_same_rings(agents):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("stored_format", [4, 5, 6])
-def test_a_node_that_joins_has_the_clusters_format(agents, stored_format):
-    conf = agents.first().directory.swift_conf
-    line = "" if stored_format == 4 else f"stored_format = {stored_format}\n"
-    conf.write_text(re.sub(r"stored_format.*\n", line, conf.read_text()))
-    assert load_cluster(agents.join("z2").etc).stored_format == stored_format
-
-
-@pytest.mark.long
 def test_a_node_that_joins_encrypts_like_the_first(agents):
     first = agents.first()
     conf = first.directory.proxy_conf

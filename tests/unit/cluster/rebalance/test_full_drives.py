@@ -6,14 +6,12 @@ import pytest
 
 from objstore.cluster.rebalance.changes import AddDrives, NewDrive
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.cluster.rebalance.steps import StepScheduler
 from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.state.ring_install import RingState
 from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load
-from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from tests.support.clock import SimClock
 from tests.support.ring_holder import PORTS, RINGS, make_erasure_etc, make_etc, node
 
@@ -37,7 +35,7 @@ def usage(partition_bytes, free_share):
 def object_rings(etc, coordinator):
     """Yields the current object ring, and then the one after each automatic step."""
     clock, known = SimClock(), {(node(1).ip, port) for port in PORTS.values()}
-    steps = StepScheduler(coordinator, clock, ForeignNodes(etc, call_with_timeout, clock.monotonic, {}.get))
+    steps = StepScheduler(coordinator)
     while True:
         yield load(etc / "object.ring.gz")
         version = coordinator.version()

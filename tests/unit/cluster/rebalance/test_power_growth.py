@@ -21,7 +21,6 @@ from objstore.cluster.rebalance.changes import (
     to_json,
 )
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.power_growth import power_advice
 from objstore.cluster.rebalance.steps import StepScheduler
 from objstore.cluster.setup.ini_templates import swift_conf
@@ -34,7 +33,6 @@ from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Move, Ring, RingHeader
 from objstore.ring.moves import moves_between
-from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from tests.support.clock import SimClock
 from tests.support.members import make_members
 from tests.support.ring_holder import make_etc, node
@@ -65,9 +63,7 @@ class Cluster:
         return ClusterView("n1", version, {}, tuple(dataclasses.replace(n, **others.get(n.name, {})) for n in nodes))
 
     def _steps(self):
-        return StepScheduler(
-            self.coordinator, SimClock(), ForeignNodes(self.etc, call_with_timeout, ask=lambda _: None)
-        )
+        return StepScheduler(self.coordinator)
 
     def go_on(self, **others):
         return self._steps().go_on(self.facts(**others), MEMBERS.server_addresses())

@@ -10,14 +10,12 @@ from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.cluster.rebalance.changes import Continue, DrainNode
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.steps import StepScheduler
 from objstore.cluster.state.node_state import ClusterView, ObservedNode, cluster_view_of
 from objstore.cluster.state.ring_install import RingState
 from objstore.cluster.state.ring_manifest import read_manifest
 from objstore.cluster.strict_json import Fields
 from objstore.ring.formats.ring_file import load
-from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
 from tests.support.members import make_members
@@ -37,13 +35,7 @@ class Cluster:
         # Two changes at once, so that the second has partitions to wait for.
         self.holder.apply(DrainNode(node(1)), self.holder.version())
         self.holder.apply(change or DrainNode(node(2)), self.holder.version())
-        self.said = {}
-        self.steps = self.made(self.holder)
-
-    def made(self, holder):
-        """Servers of no member say of their rings what stands in self.said."""
-        foreign = ForeignNodes(self.etc, call_with_timeout, self.clock.monotonic, self.said.get)
-        return StepScheduler(holder, self.clock, foreign)
+        self.steps = StepScheduler(self.holder)
 
     def facts(self, **others):
         """Every node has these rings, and everything is in its place, but for `others`: name → fields of its fact."""
@@ -255,7 +247,7 @@ def test_who_only_looks_says_that_the_step_would_be_refused_and_changes_nothing(
         def check_next_step(self, expected_version):
             raise ChangeRefused("n4/d1 has no room")
 
-    steps = cluster.made(Refusing(cluster.etc, None, cluster.clock))
+    steps = StepScheduler(Refusing(cluster.etc, None, cluster.clock))
     before, known = cluster.rows(), MEMBERS.server_addresses()
     assert "waiting for: n3" in steps.foreseen(cluster.facts(n3={"settled": 0}), known)
     assert steps.foreseen(cluster.facts(), known).startswith("stopped: n4/d1 has no room")
