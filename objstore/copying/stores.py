@@ -14,10 +14,6 @@ class SourceUnavailable(ClientError):
     """The source cannot provide a version or its body now, for example because it was replaced meanwhile."""
 
 
-class WriteUnfinished(SourceUnavailable):
-    """A version is stored, but its write may still be refused. It has therefore not been acknowledged."""
-
-
 class Source(Protocol):
     """One bucket. All methods raise SourceUnavailable, and none returns a state that is older than the call."""
 

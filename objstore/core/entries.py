@@ -1,4 +1,4 @@
-r"""The names and the order of a key's entries in the native format of versions. Pure. See doc/formats/entries.md.
+r"""The names and the order of a key's entries. Pure. See doc/formats/entries.md.
 
     key                    the null entry, which is the plain object
     key\0<id inverted>     a version or a delete marker; the newest sorts first
@@ -18,17 +18,19 @@ from objstore.core.version_names import NULL, inverted_id, is_deleted, is_plain_
 ENTRIES_FORMAT = 5
 """The first value of the setting stored_format with which buckets get entries."""
 HAS_ENTRIES = "objstore-entries"
-"""The system metadata of a bucket that keeps its versions as entries."""
+"""The system metadata of a bucket whose versioning is enabled or suspended."""
 HAS_KEPT_KEYS = "objstore-kept-keys"
 """The system metadata of such a bucket while the upgrade has keys left to convert (object_access/kept_keys.py)."""
+HAS_LINKS = "versions-container"
+"""The system metadata of a bucket with versions whose conversion the upgrade has not begun."""
 WAS_UPGRADED = "objstore-had-links"
-"""The system metadata of such a bucket if its versions were links before the upgrade."""
+"""The system metadata of a bucket whose versions were links before the upgrade."""
 FORMER_ID = "x-object-sysmeta-objstore-former-id"
 """The id that the Swift API listed for a null entry before the upgrade, if that is not its position."""
 HIDDEN = "x-object-transient-sysmeta-s3-hidden"
 """Marks a version that is not current even while it is the latest entry, because it has expired or the Swift API has
 deleted the key. Requests that name its id still find it. The value is the time of that change, with five
-decimals. Before format 7, and after a conversion, it is the expiry time in seconds or "true"."""
+decimals. Before release 0.7, and after the upgrade, it is the expiry time in seconds or "true"."""
 HIDDEN_PARAMETER = ";swift_versions_hidden=1"
 """The same mark, at the end of the content type in the version's row. HIDDEN_SINCE and the time can follow it."""
 HIDDEN_SINCE = ";since="
@@ -45,7 +47,7 @@ SHARERS = "x-object-transient-sysmeta-s3-sharers"
 SHOWN_SHARERS = "x-backend-objstore-sharers"
 """The same in the proxy's response."""
 SHARES_BODIES = "objstore-shared-bodies"
-"""The system metadata of a bucket that has had such a version, in either format."""
+"""The system metadata of a bucket that has had such a version."""
 
 
 def entry_name(key: str, at: Timestamp) -> str:

@@ -1,10 +1,10 @@
 """The proxy's information about accounts, containers and objects, as values that are cached and used by middleware."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from objstore.core.bucket_move import BucketMove
-from objstore.core.entries import HAS_ENTRIES, HAS_KEPT_KEYS, key_of
+from objstore.core.entries import HAS_ENTRIES, HAS_KEPT_KEYS, HAS_LINKS
 from objstore.core.format_conversion import CONVERSION, FormatConversion, running_conversion
 from objstore.core.http.headers import is_true
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
@@ -59,7 +59,7 @@ class ContainerInfo:
     lacks_rows: The settings are known, but too many replicas have lost rows. The counts then mean nothing.
     last_put, last_deletion: The times of the name's last PUT and deletion, which sort as text.
     is_deletion_confirmed: That deletion was not undone, so a container that exists has been created since.
-    had_entries: It was_deleted, and has had native versions before. Its metadata no longer shows that.
+    had_entries: It was_deleted, and has had versions before. Its metadata no longer shows that.
     """
 
     status: int
@@ -125,19 +125,23 @@ class ContainerInfo:
         return bool(self.sysmeta.get("versions-location") or self.versions)
 
     @property
-    def has_entries(self) -> bool:
-        """Whether the bucket keeps its versions in the native format (core/entries.py)."""
-        return HAS_ENTRIES in self.sysmeta
+    def has_versions(self) -> bool:
+        """Whether versioning is enabled or suspended, so that the keys have entries (core/entries.py)."""
+        return HAS_ENTRIES in self.sysmeta or self.has_links
 
     @property
     def has_kept_keys(self) -> bool:
         """Whether the upgrade may have keys left to convert (object_access/kept_keys.py)."""
-        return HAS_KEPT_KEYS in self.sysmeta
+        return HAS_KEPT_KEYS in self.sysmeta or self.has_links
 
     @property
-    def has_versions(self) -> bool:
-        """Whether versioning is enabled or suspended, in either format."""
-        return HAS_ENTRIES in self.sysmeta or bool(self.sysmeta.get("versions-container"))
+    def has_links(self) -> bool:
+        """Whether the upgrade has not begun to convert the bucket's versions. All its keys then count as kept."""
+        return bool(self.sysmeta.get(HAS_LINKS))
+
+    @property
+    def has_entries(self) -> bool:
+        return self.has_versions
 
     @property
     def conversion(self) -> FormatConversion | None:
@@ -175,16 +179,7 @@ class ContainerInfo:
         return self.is_deletion_confirmed and "" < (admitted or "") < self.last_deletion
 
     def for_key(self, name: str) -> ContainerInfo:
-        """Returns the info with the format of a key, or of the entry with this name."""
-        if CONVERSION not in self.sysmeta or (running := self.conversion) is None:
-            return self
-        return self.in_format(is_native=running.is_native(key_of(name)))
-
-    def in_format(self, *, is_native: bool) -> ContainerInfo:
-        own, other = (HAS_ENTRIES, "versions-container") if is_native else ("versions-container", HAS_ENTRIES)
-        return replace(
-            self, sysmeta={own: "true"} | {name: value for name, value in self.sysmeta.items() if name != other}
-        )
+        return self
 
     @property
     def has_object_lock(self) -> bool:
@@ -193,12 +188,12 @@ class ContainerInfo:
 
     @property
     def holds_locks(self) -> bool:
-        """Whether this container has the versions of a bucket with object lock."""
-        return VERSIONS_LOCKED in self.sysmeta or (BUCKET_LOCK in self.sysmeta and HAS_ENTRIES in self.sysmeta)
+        """Whether this is a bucket with object lock, or has the old forms of such a bucket's kept keys."""
+        return BUCKET_LOCK in self.sysmeta or VERSIONS_LOCKED in self.sysmeta
 
     @property
     def has_snapshots(self) -> bool:
-        """Whether this is a bucket with snapshots, or its versions container."""
+        """Whether this is a bucket with snapshots, or has the old forms of such a bucket's kept keys."""
         return CATALOG in self.sysmeta and bool(catalog_of(self.sysmeta).snapshots)
 
     @property

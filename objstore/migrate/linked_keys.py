@@ -16,6 +16,7 @@ its clients, because of these rules:
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import NamedTuple
+from urllib.parse import unquote
 
 from objstore.core.entries import FORMER_ID, HIDDEN, HIDES_VERSIONS, SHOWN_HIDDEN
 from objstore.core.errors import BadRequest
@@ -24,20 +25,26 @@ from objstore.core.names import RESERVED, ClientPath
 from objstore.core.replicas import is_converted
 from objstore.core.snapshots import catalog_of
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL_MARK, NULL_WRITTEN, VERSION_LINK, is_deleted, parse_id
+from objstore.core.version_names import NULL_MARK, NULL_WRITTEN, VERSION_LINK, is_deleted, parse_id, parse_version_name
 from objstore.http.wsgi.listing_rows import Row
+from objstore.migrate.forms import (
+    FormWriter,
+    NewForm,
+    VersionRow,
+    VersionUnreadable,
+    expiry_of,
+    version_of,
+    version_rows,
+)
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.kept_keys import hidden_of
-from objstore.object_access.links import SymlinkTarget, as_stored
+from objstore.object_access.links import TARGET
 from objstore.object_access.order import Exactly
 from objstore.object_access.pins import pin, read_pins
-from objstore.object_access.request import version_of
 from objstore.object_access.shared_bodies import SHOWN_BODY_OF
 from objstore.object_access.store import NameState, is_gone, written_time
-from objstore.object_layer.conversion.forms import FormWriter, NewForm, VersionUnreadable, expiry_of
 from objstore.object_layer.entries.key import SHOWN_ID, KeyEntries, entry_path, position_of
-from objstore.object_layer.version_history import VersionRow, version_rows
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _AS_HIDDEN = frozendict({HIDDEN: "true"})
@@ -167,8 +174,10 @@ class _KeyConversion:
 
     def _linked_version(self) -> Timestamp:
         """Returns the id in the link. That version counts as listed, so it is either converted or found to be lost."""
-        link = SymlinkTarget.of(as_stored(self._own.headers), self._key)
-        at = Timestamp.parse(link.version_id(self._key) if link is not None else "")
+        container, _, name = unquote(self._own.headers.get(TARGET, "")).partition("/")
+        if container != hidden_of(self._key).container or (linked := parse_version_name(name)) is None:
+            raise StoreUnavailable("Its link does not point to a version of its bucket.")
+        at = Timestamp.parse(linked[1])
         if all(each.at != at for each in self._versions):
             if _is_deletion(found := self._head_old(at)):
                 return at

@@ -5,15 +5,17 @@ refused to everyone else from then on (object_access/kept_keys.py), so no client
 converted independently of each other (linked_keys.py), and the mark is removed when none is left.
 """
 
+import json
 import logging
+from base64 import b64decode
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from itertools import batched, groupby
 from typing import NamedTuple
 
-from objstore.core.entries import HAS_ENTRIES, HAS_KEPT_KEYS, WAS_UPGRADED
+from objstore.core.entries import HAS_ENTRIES, HAS_KEPT_KEYS, HAS_LINKS, WAS_UPGRADED
 from objstore.core.errors import BadRequest, DomainError
-from objstore.core.format_conversion import CONVERSION, HEARTBEAT, OF_UPGRADE, load_conversion
+from objstore.core.format_conversion import CONVERSION
 from objstore.core.info import ContainerInfo
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import RESERVED, ClientPath
@@ -24,26 +26,26 @@ from objstore.http.wsgi.environ import WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.migrate.forms import post_sysmeta
 from objstore.migrate.kept_keys import KeptKey
 from objstore.migrate.linked_keys import LinkedKey, give_up, old_rows
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.kept_keys import hidden_of
-from objstore.object_access.links import version_of_row
 from objstore.object_access.request import ObjectRequest, as_call
-from objstore.object_layer.conversion.forms import post_sysmeta
+from objstore.object_layer.kept_keys import version_of_row
 from objstore.object_layer.service import ObjectService
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 REQUESTS_AT_ONCE = 32
 _BATCH_KEYS = 1024
-_HIDDEN_FLAG = "versions-container"
+_HEARTBEAT = "objstore-conversion-heartbeat"
 _log = logging.getLogger("objstore.upgrade")
 
 
 def needs_conversion(info: ContainerInfo) -> bool:
     """Returns whether convert_versions() has work to do in a bucket."""
-    return bool(info.sysmeta.get(_HIDDEN_FLAG)) or info.conversion is not None or info.has_kept_keys
+    return info.has_kept_keys or _is_converting(info)
 
 
 def convert_versions(app: WSGIApp, account: str, bucket: str, on_progress: Callable[[int, int], None]) -> list[KeptKey]:
@@ -61,8 +63,6 @@ def convert_versions(app: WSGIApp, account: str, bucket: str, on_progress: Calla
         return []
     if info.is_moving:
         raise StoreUnavailable("The bucket is being moved to another storage policy, which has to end first.")
-    if not store.keeps_entries(info.policy_index):
-        raise StoreUnavailable("The bucket's storage policy does not have the native format yet.")
     _make_native(store, path, info)
     converter = _Converter(store, path, on_progress)
     converter.convert_listed()
@@ -136,7 +136,7 @@ def _store_of(app: WSGIApp, bucket: ClientPath) -> BoundStore:
     found: list[BoundStore] = []
 
     def admit(objects: ObjectService, request: ObjectRequest) -> SubResponse:
-        found.append(BoundStore.of(objects.store, request).converting(OF_UPGRADE))
+        found.append(BoundStore.of(objects.store, request).converting())
         return request.respond(Response(HTTPStatus.NO_CONTENT))
 
     client = InternalClient(app, "objstore upgrade")
@@ -149,17 +149,28 @@ def _store_of(app: WSGIApp, bucket: ClientPath) -> BoundStore:
 
 def _make_native(store: BoundStore, bucket: ClientPath, info: ContainerInfo) -> None:
     """Drops the record of an online conversion too. What that has stored in either format is examined key by key."""
-    if info.has_kept_keys and not info.sysmeta.get(_HIDDEN_FLAG):
+    if info.has_kept_keys and not info.has_links:
         return
-    wanted: Mapping[str, str] = {HAS_ENTRIES: "true", HAS_KEPT_KEYS: "true", WAS_UPGRADED: "true", _HIDDEN_FLAG: ""}
+    wanted: Mapping[str, str] = {HAS_ENTRIES: "true", HAS_KEPT_KEYS: "true", WAS_UPGRADED: "true", HAS_LINKS: ""}
     stamp = None
     if CONVERSION in info.sysmeta:  # Its timestamp may be ahead of the clock.
-        stamp = store.first_time_after(Timestamp(load_conversion(info.sysmeta[CONVERSION]).stamp_ticks))
-        wanted = {**wanted, CONVERSION: "", HEARTBEAT: ""}
+        stamp = store.first_time_after(_conversion_record(info)[0])
+        wanted = {**wanted, CONVERSION: "", _HEARTBEAT: ""}
     post_sysmeta(store.using_reserve(), bucket, wanted, stamp)
     now = store.info(bucket)
-    if not now.has_entries or now.conversion is not None or now.sysmeta.get(_HIDDEN_FLAG):
+    if not now.has_versions or now.has_links or _is_converting(now):
         raise StoreUnavailable("The bucket's settings are later than the clock, and could not be changed.")
+
+
+def _is_converting(info: ContainerInfo) -> bool:
+    """Returns whether `objstore bucket convert` of release 0.5 or 0.6 has left the bucket unfinished."""
+    return CONVERSION in info.sysmeta and _conversion_record(info)[1] != "finished"
+
+
+def _conversion_record(info: ContainerInfo) -> tuple[Timestamp, str]:
+    """Returns the timestamp and the phase of that command's record."""
+    ticks, phase = json.loads(b64decode(info.sysmeta[CONVERSION]))[2:4]
+    return Timestamp(ticks), phase
 
 
 def _finish(store: BoundStore, bucket: ClientPath) -> None:

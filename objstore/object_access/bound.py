@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from objstore.authz.removal import REMOVAL_HEADER, ObjectLockRule, expected_refusal
 from objstore.core.entries import stored_name
 from objstore.core.existence import ContainerProof
-from objstore.core.format_conversion import CHOSEN_FORMAT, CONVERTS
+from objstore.core.format_conversion import CONVERTS
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
@@ -23,7 +23,7 @@ from objstore.object_access import quota_usage
 from objstore.object_access.contents import WriteContent
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.order import Order
-from objstore.object_access.request import ObjectRequest, check_not_converted, info_of
+from objstore.object_access.request import ObjectRequest, info_of
 from objstore.object_access.store import NameState, ObjectStore, WriteResult, state_of
 from objstore.object_access.subrequests import internal_environ, list_page, path_of, with_seal
 from objstore.object_access.terms import NO_TERMS, Check, WriteTerms
@@ -31,15 +31,12 @@ from objstore.runtime.clock import Clock
 
 
 class BoundStore:
-    """The methods work like those of ObjectStore, and raise StoreUnavailable.
+    """The methods work like those of ObjectStore, and raise StoreUnavailable."""
 
-    unbound, environ: For Swift's format of versions, which builds its own requests.
-    """
-
-    __slots__ = ("unbound", "environ")
+    __slots__ = ("_store", "environ")
 
     def __init__(self, store: ObjectStore, environ: Environ) -> None:
-        self.unbound, self.environ = store, environ
+        self._store, self.environ = store, environ
 
     @classmethod
     def of(cls, store: ObjectStore, request: ObjectRequest) -> BoundStore:
@@ -47,58 +44,55 @@ class BoundStore:
 
     def execute(self, request: ObjectRequest) -> SubResponse:
         """Executes a client's own request, which the proxy authorizes."""
-        return self.unbound.execute(request)
+        return self._store.execute(request)
 
-    def require_majorities(self, policy_index: int) -> None:
-        """Gives the request itself and all its steps strong consistency, if the policy has the native format."""
-        if self.keeps_entries(policy_index):
-            self.environ[keys.MAJORITIES] = True
+    def require_majorities(self) -> None:
+        """Gives the request itself and all its steps strong consistency."""
+        self.environ[keys.MAJORITIES] = True
 
     # Variants
 
-    def with_majorities(self, policy_index: int) -> BoundStore:
+    def with_majorities(self) -> BoundStore:
         """Returns a store as after require_majorities(), and leaves the request as it is."""
-        store = BoundStore(self.unbound, dict(self.environ))
-        store.require_majorities(policy_index)
-        return store
+        return BoundStore(self._store, self.environ | {keys.MAJORITIES: True})
 
     def detached(self) -> BoundStore:
         """Returns a store whose steps inherit neither the keys, the quotas nor the API of the client."""
-        return BoundStore(self.unbound, {key: it for key, it in self.environ.items() if key not in _OF_THE_CLIENT})
+        return BoundStore(self._store, {key: it for key, it in self.environ.items() if key not in _OF_THE_CLIENT})
 
-    def converting(self, serial: int) -> BoundStore:
-        """Returns a store whose writes belong to one step of a conversion. The proxy refuses them after that."""
-        return BoundStore(self.unbound, self.environ | {CONVERTS: serial})
+    def converting(self) -> BoundStore:
+        """Returns the store of the upgrade, whose requests may reach kept keys."""
+        return BoundStore(self._store, self.environ | {CONVERTS: True})
 
     def using_reserve(self) -> BoundStore:
         """Returns a store whose writes may use the space that drives keep for deletions."""
-        return BoundStore(self.unbound, self.environ | {USES_RESERVE_KEY: "yes"})
+        return BoundStore(self._store, self.environ | {USES_RESERVE_KEY: "yes"})
 
     def resolving(self) -> BoundStore:
         """Returns a store whose reads first commit or abort the conditional writes that are in doubt."""
-        return BoundStore(self.unbound, self.environ | {keys.RESOLVES_IN_DOUBT: True})
+        return BoundStore(self._store, self.environ | {keys.RESOLVES_IN_DOUBT: True})
 
     def sealed(self, seal: int) -> BoundStore:
         """Returns a store that lists from a replica with this seal instead of a quorum, unless it is 0."""
-        return BoundStore(self.unbound, with_seal(self.environ, seal))
+        return BoundStore(self._store, with_seal(self.environ, seal))
 
     # Time
 
     @property
     def clock(self) -> Clock:
-        return self.unbound.clock
+        return self._store.clock
 
     def next_id(self, after: Timestamp, lead_s: float = 0.0) -> Timestamp:
-        return self.unbound.next_id(after, lead_s)
+        return self._store.next_id(after, lead_s)
 
     def first_time_after(self, change: Timestamp) -> Timestamp:
-        return self.unbound.first_time_after(change)
+        return self._store.first_time_after(change)
 
     def stamp_of(self, order: Order, method: str) -> Timestamp | None:
-        return self.unbound.stamp_of(order, method)
+        return self._store.stamp_of(order, method)
 
     def new_upload_id(self) -> str:
-        return self.unbound.new_upload_id()
+        return self._store.new_upload_id()
 
     def replica_time(self, name: ClientPath) -> float:
         """Returns the Unix time that a majority of an object's replicas has reached. Raises ClocksUnavailable."""
@@ -107,32 +101,32 @@ class BoundStore:
     # Objects
 
     def head(self, name: ClientPath, *, is_newest: bool = True, if_expired: bool = False) -> NameState:
-        return self.unbound.head(self.environ, name, is_newest=is_newest, if_expired=if_expired)
+        return self._store.head(self.environ, name, is_newest=is_newest, if_expired=if_expired)
 
     def open(self, name: ClientPath, span: range | None = None, *, if_expired: bool = False) -> NameState:
-        return self.unbound.open(self.environ, name, span, if_expired=if_expired)
+        return self._store.open(self.environ, name, span, if_expired=if_expired)
 
     def write(
         self, name: ClientPath, content: WriteContent, order: Order = None, terms: WriteTerms = NO_TERMS
     ) -> WriteResult:
-        return self.unbound.write(self.environ, name, content, order, terms=terms)
+        return self._store.write(self.environ, name, content, order, terms=terms)
 
     def post(self, name: ClientPath, order: Order, terms: WriteTerms) -> WriteResult:
         """Replaces an object's metadata with the headers of the terms."""
-        return self.unbound.post(self.environ, name, {}, order, terms.apply({}))
+        return self._store.post(self.environ, name, {}, order, terms.apply({}))
 
     def touch(
         self, name: ClientPath, found: NameState, *, renews_row: bool = False, more: Mapping[str, str] | None = None
     ) -> WriteResult:
-        return self.unbound.touch(self.environ, name, found, renews_row=renews_row, more=more)
+        return self._store.touch(self.environ, name, found, renews_row=renews_row, more=more)
 
     def annotate(
         self, name: ClientPath, stored: Mapping[str, str], more: Mapping[str, str], terms: WriteTerms = NO_TERMS
     ) -> WriteResult:
-        return self.unbound.annotate(self.environ, name, stored, more, terms)
+        return self._store.annotate(self.environ, name, stored, more, terms)
 
     def delete(self, name: ClientPath, order: Order = None, terms: WriteTerms = NO_TERMS) -> WriteResult:
-        return self.unbound.delete(self.environ, name, order, terms=terms)
+        return self._store.delete(self.environ, name, order, terms=terms)
 
     def delete_later(self, container: ClientPath, names: Sequence[str], newest: Timestamp | None = None) -> bool:
         """Queues objects for the expirer, and returns whether that has worked. `newest` may be ahead of the clock."""
@@ -161,7 +155,7 @@ class BoundStore:
 
     @property
     def page_rows(self) -> int:
-        return self.unbound.page_rows
+        return self._store.page_rows
 
     def rows(
         self,
@@ -174,33 +168,30 @@ class BoundStore:
         reverse: bool = False,
         more: Mapping[str, str] | None = None,
     ) -> Iterator[Row]:
-        return self.unbound.rows(
+        return self._store.rows(
             self.environ, container, prefix, after=after, expected=expected, delimiter=delimiter, reverse=reverse,
             more=more,
         )  # fmt: skip
 
     def page(self, container: ClientPath, query: Mapping[str, str]) -> list[Row]:
         """Returns one page of a listing. A missing container has no rows."""
-        return list_page(self.unbound.app, self.environ, container, query)
+        return list_page(self._store.app, self.environ, container, query)
 
     # Containers
 
     def info(self, path: ClientPath) -> ContainerInfo:
-        """Returns the current settings of a path's container, with the format of its key."""
+        """Returns the current settings of a path's container."""
         return info_of(self.environ, path)
 
     def counts_bytes(self, path: ClientPath) -> bool:
         return quota_usage.counts_bytes(self.environ, *_container(path))
-
-    def check_not_converted(self, key: ClientPath, began: ContainerInfo) -> None:
-        check_not_converted(self.environ, key, began)
 
     def to_container(
         self, method: str, container: ClientPath, headers: Mapping[str, str] = frozendict()
     ) -> SubResponse:
         """Sends a request without a body to a container. The response has none either."""
         path = path_of(container._replace(obj=None))
-        response = self.unbound.forward(internal_environ(self.environ, method, path, **headers))
+        response = self._store.forward(internal_environ(self.environ, method, path, **headers))
         response.discard()
         return response
 
@@ -210,17 +201,11 @@ class BoundStore:
         headers |= {"x-timestamp": stamp.internal} if stamp else {}
         return self.to_container("POST", container, headers).is_success
 
-    def keeps_entries(self, policy_index: int | None) -> bool:
-        return self._infos.keeps_entries(policy_index)
-
-    def stored_format(self) -> int:
-        return self._infos.stored_format()
-
     def is_strong_for(self, policy_index: int) -> bool:
         return self._infos.is_strong_for(policy_index)
 
     def check_snapshot_support(self, policy_index: int | None) -> None:
-        """Raises LockRefused unless a policy has strong consistency, and no node of an earlier release."""
+        """Raises LockRefused unless a policy has strong consistency."""
         self._infos.check_lock_support(policy_index, for_snapshots=True)
 
     def seal_rows(self, bucket: ClientPath, seal: int, earlier: int) -> bool:
@@ -257,7 +242,7 @@ class BoundStore:
         return infos
 
 
-_OF_THE_CLIENT = (keys.S3_REQUEST, keys.READ_KEY, keys.WRITE_KEY, keys.QUOTAS, keys.SYNCED, CHOSEN_FORMAT, CHOSEN_ID)
+_OF_THE_CLIENT = (keys.S3_REQUEST, keys.READ_KEY, keys.WRITE_KEY, keys.QUOTAS, keys.SYNCED, CHOSEN_ID)
 
 
 def _container(path: ClientPath) -> tuple[str, str]:

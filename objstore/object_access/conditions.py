@@ -1,8 +1,7 @@
 """The If-* conditions of a write in a container that keeps versions.
 
-In Swift's format, the proxy would compare them with the link, so they become a callback that reads the object through
-its link. In the native format, the proxy evaluates them itself, unless a client of the Swift API replaces a symlink
-or restores a version.
+With versioning, the proxy evaluates them itself, unless a client of the Swift API replaces a symlink or restores a
+version. These writes, and those in a container with an archive, get a callback that reads the object instead.
 """
 
 from objstore.authz.check import denial
@@ -40,19 +39,19 @@ def conditional(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:
 
     The body has then not been read, and no version has been created.
     """
-    environ, is_linked = request.environ, request.has_versions
+    environ, follows_symlink = request.environ, request.has_versions
     if request.version_id:
         if request.method != "PUT":
             return request
-    elif request.info.has_entries and not (_may_meet_shared_body(request) or _compares_symlink(store, request)):
+    elif request.info.has_versions and not (_may_meet_shared_body(request) or _compares_symlink(store, request)):
         return request
-    guarded = with_guard(store.app, environ, is_linked=is_linked)
+    guarded = with_guard(store.app, environ, follows_symlink=follows_symlink)
     if guarded is environ:
         return request
     # The result of a condition reveals what is stored, so the write is authorized first.
     refused = denial(Request(environ), request.info.write_acl, request.info)
     if refused is None and guarded[keys.CONDITION]() is not None:
-        resolving = with_guard(store.app, environ | {keys.RESOLVES_IN_DOUBT: True}, is_linked=is_linked)
+        resolving = with_guard(store.app, environ | {keys.RESOLVES_IN_DOUBT: True}, follows_symlink=follows_symlink)
         refused = resolving[keys.CONDITION]()
     if refused is not None:
         raise OperationRefused(refused)
@@ -75,15 +74,14 @@ def _compares_symlink(store: ObjectStore, request: ObjectRequest) -> bool:
 def only_creating(store: ObjectStore, request: ObjectRequest) -> ObjectRequest:
     """Returns the write with the condition that its key has no current object."""
     return request._replace(
-        environ=with_guard(store.app, request.environ | {"HTTP_IF_NONE_MATCH": "*"}, is_linked=True)
+        environ=with_guard(store.app, request.environ | {"HTTP_IF_NONE_MATCH": "*"}, follows_symlink=True)
     )
 
 
-def with_guard(app: WSGIApp, environ: Environ, *, is_linked: bool) -> Environ:
+def with_guard(app: WSGIApp, environ: Environ, *, follows_symlink: bool) -> Environ:
     """Returns a client's write with its conditions replaced by a callback that evaluates them in a read.
 
-    is_linked: The current object may be a symlink to a version, which the read follows. Otherwise a symlink is treated
-    like any other object.
+    follows_symlink: The conditions concern the target of a symlink, and not the symlink itself.
     """
     conditions = {key: environ[key] for key in _CONDITIONS if key in environ}
     if not conditions:
@@ -92,7 +90,7 @@ def with_guard(app: WSGIApp, environ: Environ, *, is_linked: bool) -> Environ:
     others: BeforeCommit | None = environ.get(keys.CONDITION)
 
     def refusal() -> Response | None:
-        query = "" if is_linked else "symlink=get"
+        query = "" if follows_symlink else "symlink=get"
         response = call(
             app, internal_environ(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true") | forwarded
         )

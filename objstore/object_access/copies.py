@@ -1,4 +1,4 @@
-"""The contents of copies that differ from their originals: restored versions, and versions in the other format."""
+"""The contents of restored versions, which differ from their originals."""
 
 from dataclasses import dataclass
 
@@ -8,24 +8,22 @@ from objstore.core.entries import BODY_OF
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK_KEY
-from objstore.core.replicas import METADATA_CHANGED
 from objstore.core.row_etag import S3_OWNER, joined, split
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import BODY_OF_PARAMETER, RESTORED_PARAMETER
-from objstore.core.version_names import NULL_MARK, NULL_PARAMETER, NULL_WRITTEN
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.subrequest import BytesInput, SubResponse
-from objstore.object_access.contents import LINK_KEYS, ExactCopy, drop_origin, mark_null
+from objstore.object_access.contents import ExactCopy, drop_origin
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.listing_rows import VERSION_PARAMETERS
 from objstore.object_access.request import RestoreTerms
 from objstore.object_access.shared_bodies import OF_BODY
-from objstore.object_access.store import written_time
 from objstore.wire.container_update import ROW_ETAG
 
 _ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
 _ROW_KEY = environ_key(ROW_ETAG)
+_INHERITED = (LOCK_KEY, keys.BEFORE_COMMIT, keys.CONDITION, "HTTP_X_DELETE_AT", "HTTP_X_DELETE_AFTER")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +35,6 @@ class RestoredCopy:
 
     found: SubResponse
     source: Timestamp
-    is_repeatable = False
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
         if _ENCRYPTED in self.found.headers:
@@ -53,20 +50,15 @@ class RestoredCopy:
 
 @dataclass(frozen=True, slots=True)
 class RestoredVersion:
-    """The version `source` as a new one. It has the request's lock, and the body of `holder` if that is given.
+    """The version `source` as a new one. It has the request's lock, condition and expiry time.
 
-    is_of_client: The write has the request's condition and expiry time too.
+    holder: The version whose body it shares, if any.
     """
 
     found: SubResponse
     source: Timestamp
     holder: Timestamp | None
     terms: RestoreTerms
-    is_of_client: bool = False
-
-    @property
-    def is_repeatable(self) -> bool:
-        return self.holder is not None
 
     def request(self, environ: Environ, name: ClientPath) -> Environ:
         put = RestoredCopy(self.found, self.source).request(environ, name)
@@ -77,8 +69,7 @@ class RestoredVersion:
             put[_ROW_KEY] = joined(etag, [pair for pair in parameters.items() if pair[0] != S3_OWNER])
         if self.terms.encryption is not None:
             put[ENCRYPTION_KEY] = self.terms.encryption.dump()
-        inherited = (LOCK_KEY, keys.BEFORE_COMMIT, *(LINK_KEYS if self.is_of_client else ()))
-        put |= {key: environ[key] for key in inherited if key in environ}
+        put |= {key: environ[key] for key in _INHERITED if key in environ}
         if self.holder is not None:
             for key in ("HTTP_ETAG", *map(environ_key, OF_BODY)):
                 put.pop(key, None)
@@ -86,37 +77,4 @@ class RestoredVersion:
             put[_ROW_KEY] = joined(put[_ROW_KEY], {BODY_OF_PARAMETER: self.holder.normal})
             put[keys.CONTENT_TYPE_PARAMETERS] = f";swift_bytes={put['CONTENT_LENGTH']}"
             put |= {"CONTENT_LENGTH": "0", "wsgi.input": BytesInput()}
-        return put
-
-
-@dataclass(frozen=True, slots=True)
-class ConvertedCopy:
-    """A version in the other format, which is stored with the timestamp `stamp`.
-
-    is_marked_null: It is a null version in Swift's format.
-    restored: If it is a further copy of a version, that version's id and its own.
-    """
-
-    found: SubResponse
-    stamp: Timestamp
-    is_marked_null: bool
-    restored: tuple[Timestamp, Timestamp] | None
-    is_repeatable = False
-
-    def request(self, environ: Environ, name: ClientPath) -> Environ:
-        headers = self.found.headers
-        if self.restored is not None:
-            put, written = RestoredCopy(self.found, self.restored[0]).request(environ, name), self.restored[1]
-        else:
-            put, written = ExactCopy(self.found, expires=False).request(environ, name), written_time(headers)
-            put.setdefault(environ_key(METADATA_CHANGED), Timestamp.parse(headers["x-timestamp"]).normal)
-        put.pop(environ_key(NULL_MARK), None)
-        put.pop(environ_key(NULL_WRITTEN), None)
-        if _ROW_KEY in put:
-            etag, parameters = split(put[_ROW_KEY])
-            put[_ROW_KEY] = joined(etag, [pair for pair in parameters.items() if pair[0] != NULL_PARAMETER])
-        if written.ticks != self.stamp.ticks:
-            put[environ_key(NULL_WRITTEN)] = written.normal
-        if self.is_marked_null:
-            mark_null(put, put["HTTP_ETAG"])
         return put

@@ -1,7 +1,8 @@
-"""The keys of a native bucket that the upgrade has not converted yet. See doc/formats/entries.md.
+"""The keys that the upgrade has not converted yet. See doc/formats/entries.md.
 
 A key is kept while the hidden container lists a version of it, or its own name has a link. The upgrade removes these
-last, so no record has to name the keys. Only a bucket with ContainerInfo.has_kept_keys pays for the look-ups.
+last, so no record has to name the keys. Only a bucket with ContainerInfo.has_kept_keys pays for the look-ups. All keys
+of a bucket are kept until the upgrade has changed its settings, which is the first step of its conversion.
 """
 
 from objstore.core.entries import key_of
@@ -21,6 +22,8 @@ def key_refusal(store: BoundStore, name: ClientPath, info: ContainerInfo) -> Res
     """Returns the response to a request for a kept key or one of its entries. The caller authorizes the client."""
     if CONVERTS in store.environ:
         return None
+    if info.has_links:
+        return retry_needed(OF_BUCKET)
     key = name._replace(obj=key_of(name.obj or ""))
     try:
         is_kept = bool(store.page(hidden_of(key), {"prefix": f"{RESERVED}{key.obj}{RESERVED}", "limit": "1"}))

@@ -6,7 +6,7 @@ Timestamps come from clocks that may be wrong, so each order names the stored wr
 from dataclasses import dataclass
 from random import randrange
 
-from objstore.core.replicas import EXPIRY_OFFSET, JITTER_OFFSETS, REPLACED_OFFSET, postponed_tombstone
+from objstore.core.replicas import EXPIRY_OFFSET, JITTER_OFFSETS, postponed_tombstone
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.core.version_names import BACKDATE_MAX_S, backdated_timestamp, follow_up_timestamp
 from objstore.runtime.clock import Clock
@@ -33,24 +33,8 @@ class AsNewVersion:
 
 
 @dataclass(frozen=True, slots=True)
-class Committing:
-    """The change of a link directly follows the version `at`. If it is superseded, no reader has seen it.
-
-    is_conditional: The timestamp then differs, so that a later reader can tell (CurrentObject.is_unconditional).
-    """
-
-    at: Timestamp
-    is_conditional: bool = False
-
-    @property
-    def stamp(self) -> Timestamp:
-        stamp = follow_up_timestamp(self.at)
-        return follow_up_timestamp(stamp) if self.is_conditional else stamp
-
-
-@dataclass(frozen=True, slots=True)
 class Correcting:
-    """The change of a link directly follows the change `after`, so that an upload that ends in the meantime wins.
+    """The write directly follows the change `after`, so that an upload that ends in the meantime wins.
 
     most_s: The most by which a tombstone may be backdated.
     """
@@ -93,14 +77,7 @@ class Expiring:
     is_marked: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Replacing:
-    """The tombstone of a null version has the time of the null version that replaces it, and a mark for replication."""
-
-    successor: Timestamp
-
-
-Order = Exactly | AsNewVersion | Committing | Correcting | Replicating | Expiring | Replacing | None
+Order = Exactly | AsNewVersion | Correcting | Replicating | Expiring | None
 """With None, the write follows all writes that have ended. The proxy finds its timestamp."""
 
 
@@ -109,8 +86,6 @@ def timestamp_for(order: Order, clock: Clock, *, is_deletion: bool) -> Timestamp
     if isinstance(order, Expiring):
         stamp = backdated_timestamp(follow_up_timestamp(order.changed), order.clock.now(), order.most_s)
         return Timestamp(stamp.ticks, stamp.offset | EXPIRY_OFFSET) if order.is_marked else stamp
-    if isinstance(order, Replacing):
-        return Timestamp(backdated_timestamp(order.successor, clock.now(), REPLICA_BACKDATE_S).ticks, REPLACED_OFFSET)
     if isinstance(order, Replicating):
         earliest = order.earliest(clock, is_deletion=is_deletion)
         if is_deletion:
@@ -122,7 +97,7 @@ def timestamp_for(order: Order, clock: Clock, *, is_deletion: bool) -> Timestamp
         return Timestamp(max(order.time, earliest).ticks, randrange(2, JITTER_OFFSETS))
     if not isinstance(order, Correcting):
         return None if order is None else order.stamp
-    # Concurrent callers get different offsets, because replicas would keep different links with one timestamp. The
+    # Concurrent callers get different offsets, because replicas would keep different writes with one timestamp. The
     # offset does not accumulate, because its upper half belongs to moves (consistency/object_forms.py).
     stamp = Timestamp(order.after.ticks + 1, randrange(2, JITTER_OFFSETS))
     if not is_deletion:

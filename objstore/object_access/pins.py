@@ -7,11 +7,10 @@ pinned it, and a reader may see that. A pin is therefore made in three steps:
 2. The row is read. It is at least as new as any that a reader has trusted.
 3. The state replaces UNDECIDED by a conditional write, so all requests agree on one.
 
-In a bucket with entries, the state in a sealed snapshot is that of the latest entry that was not too late for it.
+The state in a sealed snapshot is that of the latest entry that was not too late for it.
 """
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import cache, partial
 from itertools import tee
@@ -24,7 +23,6 @@ from objstore.core.entry_bounds import after_entries
 from objstore.core.entry_rows import ListedEntry, in_order
 from objstore.core.listing import OF_VERSIONS, WRITE_TIMES
 from objstore.core.names import RESERVED, ClientPath
-from objstore.core.row_etag import split
 from objstore.core.snapshots import (
     ABSENT,
     CATALOG_NAME,
@@ -36,14 +34,12 @@ from objstore.core.snapshots import (
     plain_state,
     snapshots_container,
 )
-from objstore.core.version_names import VERSION_LINK
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import Response
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable, contended
-from objstore.object_access.links import version_of_row
 from objstore.object_access.store import Applied, NameState, Overtaken, Refused, WriteResult, written_time
 from objstore.object_access.terms import WriteTerms
 from objstore.wire.consistency.times import timestamp_in
@@ -74,46 +70,10 @@ def pin(store: BoundStore, key: ClientPath, catalog: SnapshotCatalog, epoch: int
             if not _replace(store, name, pins, opened):
                 opened = None
                 continue
-        if state is not None:
-            decided = opened.decided(state)
-        elif store.info(key).has_entries:
-            decided = _decided_by_entries(store, key, opened)
-        else:
-            decided = opened.decided(_as_written(store, key, state_of_row(current_row(store, key), key)))
+        decided = _decided_by_entries(store, key, opened) if state is None else opened.decided(state)
         if _replace(store, name, opened, decided):
             return decided
     raise contended()
-
-
-@contextmanager
-def pinned_for_conversion(store: BoundStore, key: ClientPath) -> Iterator[None]:
-    """Surrounds the copying of a key's versions to the other format. Raises OperationRefused.
-
-    The copies do not keep the marks of late rows, and a fence marks all new entries. The key is therefore pinned first.
-    """
-    before = catalog_of(store.info(key).sysmeta)
-    if before.latest_seal or not before.is_ready_until(before.revision):
-        pin(store, key, before, before.snapshots[-1].epoch)
-    yield
-    if any(each.epoch > before.revision for each in catalog_of(store.info(key).sysmeta).snapshots):
-        raise StoreUnavailable("A snapshot was created while versions were being converted.")
-
-
-def current_row(store: BoundStore, key: ClientPath) -> Row | None:
-    rows = store.page(key, {"prefix": key.obj or "", "limit": "1", WRITE_TIMES: "true"})
-    return rows[0] if rows and rows[0]["name"] == key.obj else None
-
-
-def state_of_row(row: Row | None, bucket: ClientPath) -> str:
-    """Returns the state of a key that has this row, which may or may not have passed the symlink filter."""
-    if row is None:
-        return ABSENT
-    parameters = split(row["hash"])[1]
-    if "symlink_target" in parameters:
-        row = {**row, "symlink_path": f"/v1/account/{parameters['symlink_target']}"}
-    if (version_id := version_of_row(row, bucket.container or "")) is not None:
-        return version_id
-    return plain_state(time_of_row(row))
 
 
 def _decided_by_entries(store: BoundStore, key: ClientPath, opened: KeyPins) -> KeyPins:
@@ -132,18 +92,14 @@ def _decided_by_entries(store: BoundStore, key: ClientPath, opened: KeyPins) -> 
 
 
 def _as_written(store: BoundStore, name: ClientPath, state: str) -> str:
-    """Gives a plain state the object's original time. Its row has a later one if a conversion has stored it again."""
+    """Gives a plain state the object's original time. Its row has a later one if the upgrade has stored it again."""
     if not is_plain_state(state):
         return state
     found = store.head(name, if_expired=True)
-    return plain_state(written_time(found.headers).normal) if state in plain_states(found) else state
-
-
-def plain_states(found: NameState) -> set[str]:
-    """Returns the states that mean an object from before versioning."""
-    if not found.is_there or VERSION_LINK in found.headers:
-        return set()
-    return {plain_state(at.normal) for at in (timestamp_in(found.headers, WRITTEN), written_time(found.headers))}
+    stored, written = (
+        plain_state(at.normal) for at in (timestamp_in(found.headers, WRITTEN), written_time(found.headers))
+    )
+    return written if found.is_there and state == stored else state
 
 
 def latest_entries(store: BoundStore, key: ClientPath, seals: Sequence[int]) -> list[ListedEntry | None]:

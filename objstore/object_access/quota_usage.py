@@ -1,7 +1,7 @@
 """The remaining quota of a container, and the usage that an upload frees. The quota filters and versioning use both.
 
 Overwriting an object frees its size, unless the old object is kept as a version. A container's usage includes its
-hidden versions container, the parts of its S3 multipart uploads, and the bytes in its BUCKET_segments.
+noncurrent versions, the parts of its S3 multipart uploads, and the bytes in its BUCKET_segments.
 Parts that only wait for the expirer are subtracted if that makes a difference.
 """
 
@@ -87,10 +87,10 @@ def _usage(environ: Environ, account: str, container: str, released: Released | 
     infos: InfoService = environ[INFO]
     info = _counted(infos.container(environ, account, container, fresh=True))
     used_bytes, used_count = info.bytes_used, info.entry_count
-    if info.sysmeta.get("versions-container") or info.has_kept_keys:
+    if info.has_kept_keys:
         hidden = _counted(infos.container(environ, account, versions_container(container), fresh=True))
         used_bytes += hidden.bytes_used
-        # Most objects are symlinks to a version in the hidden container, and the pair counts as one object.
+        # A kept key is a link to a version in the hidden container, and the pair counts as one object.
         used_count = max(used_count, hidden.object_count)
     if info.sysmeta.get(BUCKET_FLAG):
         part_bytes = hidden_bytes(environ, ClientPath("v1", account, container), fresh=True)

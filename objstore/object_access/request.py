@@ -10,7 +10,6 @@ from objstore.authz.check import denial
 from objstore.authz.removal import expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER, keep_operation, requested_version, sets_expiry
 from objstore.core.encryption import ObjectEncryption
-from objstore.core.format_conversion import CHOSEN_FORMAT
 from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.info import ContainerInfo
@@ -19,9 +18,8 @@ from objstore.core.names import ClientPath
 from objstore.core.quota import QuotaAllowance
 from objstore.core.replicas import SITE_PEER
 from objstore.core.snapshots import READS_SNAPSHOT
-from objstore.core.timestamp import Timestamp
 from objstore.core.undo import RESTORE
-from objstore.core.version_names import NULL, version_name, versions_container
+from objstore.core.version_names import NULL
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi import query
@@ -60,9 +58,9 @@ class RestoreTerms(NamedTuple):
 class ObjectRequest(NamedTuple):
     """A request for a visible container or one of its objects.
 
-    environ: The request in the form of the Swift API. Outside this package, only Swift's format of versions uses it.
+    environ: The request in the form of the Swift API. Outside this package, only Swift's archives use it.
     version_id: The version that it names, or ''.
-    is_s3: Whether S3's rules for versions apply (object_layer/versions/__init__.py).
+    is_s3: Whether S3's rules for versions apply (object_layer/entries/__init__.py).
     is_expiry: Whether this is the DELETE of a lifecycle rule.
     imported_id: That of the version which it adds or deletes, if an event needs it.
     """
@@ -112,7 +110,7 @@ class ObjectRequest(NamedTuple):
 
     @property
     def adds_again(self) -> bool:
-        """Whether this PUT restores the version that it names as a new version, instead of moving the link."""
+        """Whether this PUT adds the version that it names again, even if that is the latest entry already."""
         is_altered = self.restore_terms is not None and self.restore_terms.alters_version
         return is_altered or self.parameter(RESTORE) is not None
 
@@ -159,10 +157,6 @@ class ObjectRequest(NamedTuple):
 
     def drop_expiry(self) -> None:
         self.environ.pop("HTTP_X_DELETE_AT", None)
-
-    def note_format(self) -> None:
-        """Records the format in which a write is executed. The proxy refuses it once its key has the other one."""
-        self.environ[CHOSEN_FORMAT] = self.path.container, self.path.obj or "", self.info.has_entries
 
     # Deriving requests. They are authorized for the same client, unless their method says otherwise.
 
@@ -257,23 +251,12 @@ def is_enabled(info: ContainerInfo) -> bool:
     return is_true(info.sysmeta.get("versions-enabled")) or info.has_object_lock
 
 
-def version_of(path: ClientPath, at: Timestamp) -> ClientPath:
-    """Returns the name under which a version of an object is stored."""
-    assert path.container is not None and path.obj is not None
-    return ClientPath(path.version, path.account, versions_container(path.container), version_name(path.obj, at))
-
-
-def at_version(environ: Environ, path: ClientPath, at: Timestamp) -> Environ:
-    """Returns the client's request, redirected to a version.
+def redirected_to(environ: Environ, version: ClientPath) -> Environ:
+    """Returns the client's request, redirected to the name under which a version is stored.
 
     The request is authorized again at the version's path, because a pre-authorization only covers its own path. A
     system request from another filter keeps its permissions.
     """
-    return redirected_to(environ, version_of(path, at))
-
-
-def redirected_to(environ: Environ, version: ClientPath) -> Environ:
-    """Works like at_version(), given the name under which the version is stored."""
     is_authorized = keys.SOURCE in environ and keys.AUTHORIZE_OVERRIDE in environ
     child = redirected(environ, version, is_authorized=is_authorized)
     child["QUERY_STRING"] = without_id(environ)
@@ -290,16 +273,8 @@ def null_version_deletion(environ: Environ) -> Environ:
 
 
 def info_of(environ: Environ, path: ClientPath) -> ContainerInfo:
-    """Returns the settings of a path's container, with the format of its key. Raises StoreUnavailable."""
+    """Returns the settings of a path's container. Raises StoreUnavailable."""
     info: ContainerInfo = environ[keys.INFO].container(environ, path.account, path.container)
     if info.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         raise StoreUnavailable("The container's settings could not be read.")
-    return info if path.obj is None else info.for_key(path.obj)
-
-
-def check_not_converted(environ: Environ, key: ClientPath, began: ContainerInfo) -> None:
-    """Raises StoreUnavailable if a conversion may have hidden a version of a key since the info `began`."""
-    if began.has_versions and (info := info_of(environ, key)).has_versions:
-        is_held = any(each is not None and each.holds(key.obj or "") for each in (began.conversion, info.conversion))
-        if is_held or info.has_entries != began.has_entries:
-            raise StoreUnavailable("The versions of this key are being converted to another format.")
+    return info

@@ -202,13 +202,13 @@ def _references(everything: Iterator[_Stored]) -> Iterator[_Stored]:
 
 
 def _stored(store: BoundStore, bucket: ClientPath, info: ContainerInfo, key: str) -> Iterator[_Stored]:
-    """Yields the objects and versions of a key, or of all keys for "". During a conversion, both formats have some."""
-    more = {OF_VERSIONS: "true"} if info.may_have_entries else {}
+    """Yields the objects and versions of a key, or of all keys for "". Those of kept keys count too."""
+    more = {OF_VERSIONS: "true"} if info.has_versions else {}
     for row in store.rows(bucket, key, more=more | ({"end_marker": after_entries(key)} if key else {})):
         name = row["name"]
-        is_null = RESERVED not in name and info.for_key(name).has_entries
+        is_null = RESERVED not in name and info.has_versions
         yield _Stored(key_of(name), bucket._replace(obj=null_name(name) if is_null else name), row)
-    if info.sysmeta.get("versions-container") or info.conversion is not None or info.has_kept_keys:
+    if info.has_kept_keys:
         versions = bucket._replace(container=versions_container(bucket.container or ""))
         for row in store.rows(versions, f"{RESERVED}{key}{RESERVED}" if key else ""):
             if (parsed := parse_version_name(row["name"])) is not None:

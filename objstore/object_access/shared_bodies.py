@@ -1,7 +1,7 @@
 """The stored form of a version that shares the body of an older version of its key. See doc/formats/objects.md.
 
 Such a version is an empty object with its own metadata. The symlink filter joins the two, so that every reader above it
-sees an ordinary object. versions/sharing.py creates these versions, and keeps their bodies from being deleted.
+sees an ordinary object. object_layer/entries/sharing.py keeps the bodies of these versions from being deleted.
 """
 
 from objstore.core import entries
@@ -66,6 +66,7 @@ def _body_request(environ: Environ, own: dict[str, str]) -> Environ:
     path = client_path_of(environ)
     assert path is not None
     at, linked = Timestamp.parse(own[BODY_OF]), parse_version_name(path.obj or "")
+    # Only the upgrade reads the old form of a version.
     name = version_name(linked[0], at) if linked else entries.entry_name(entries.key_of(path.obj or ""), at)
     holder = path._replace(obj=name)
     request = redirected(environ, holder, is_authorized=True)

@@ -13,13 +13,7 @@ from functools import partial
 from typing import NamedTuple
 
 from objstore.authz.object_lock import ROLLS_BACK
-from objstore.authz.original_time import take_original_time
 from objstore.authz.removal import KEEPS_CONTENT
-from objstore.consistency.conflicts import (
-    ID_ATTEMPTS,
-    ConflictOutcome,
-    WriteAttempts,
-)
 from objstore.core import uploads
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.headers import environ_key
@@ -32,15 +26,14 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import ConflictRule, Environ, WSGIApp
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.listing_rows import Row
-from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.object_access.contents import WriteContent, copy_metadata
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
 from objstore.object_access.links import SYSMETA
 from objstore.object_access.listing_rows import rewrite_listing
-from objstore.object_access.order import AsNewVersion, Committing, Exactly, Order, next_version_id, timestamp_for
-from objstore.object_access.request import ObjectRequest, version_of
+from objstore.object_access.order import AsNewVersion, Exactly, Order, next_version_id, timestamp_for
+from objstore.object_access.request import ObjectRequest
 from objstore.object_access.subrequests import internal_environ, list_rows, path_of
 from objstore.object_access.terms import NO_TERMS, Check, WriteTerms, as_read, chained
 from objstore.runtime.clock import Clock, DatingClock
@@ -49,15 +42,10 @@ from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_change import ON_QUORUM
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 
-_ORIGINAL_IDS = 10
-"""How many consecutive ids an imported version tries if versions with those ids have been deleted."""
 _RESPONSE_BYTES_MAX = 65536
-_ORIGINAL_ID = "objstore.original_version_id"
-"""The environ key of the id that an imported version has brought with it."""
 _NONCE_KEY = environ_key(NONCE)
 _POSTED = (HTTPStatus.ACCEPTED, HTTPStatus.TEMPORARY_REDIRECT)
 """The statuses of a POST that has changed an object or a symlink."""
-_CONFLICT_RULES = {AsNewVersion: ConflictRule.UNIQUE, Committing: ConflictRule.TENTATIVE}
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,8 +218,7 @@ class ObjectStore:
     ) -> WriteResult:
         """Stores an object. before_commit() runs once its condition holds, and may raise OperationRefused."""
         put, refusals = terms.apply(content.request(environ, name)), list[Response]()
-        # The retry of an import has the id of the first attempt, and completes that write.
-        if isinstance(order, AsNewVersion) and order.stamp != environ.get(_ORIGINAL_ID):
+        if isinstance(order, AsNewVersion):
             put[_NONCE_KEY] = os.urandom(4).hex()
         if before_commit is not None:
             check_before_commit(put, before_commit, refusals.append)
@@ -245,46 +232,6 @@ class ObjectStore:
         post = internal_environ(environ, "POST", path_of(name)) | facts
         result = self._send(post | {environ_key(header): value for header, value in headers.items()}, order)
         return Applied(result.response) if result.response.status in _POSTED else result
-
-    def add_version(
-        self, environ: Environ, key: ClientPath, content: WriteContent, at: Timestamp
-    ) -> tuple[Timestamp, WriteResult]:
-        """Stores a version of `key` with the id `at`, or a later one if that is taken. Returns the id, too."""
-        attempts = WriteAttempts(ID_ATTEMPTS)
-        while True:
-            environ.get(CHOSEN_ID, [])[:] = [at]
-            result = self.write(environ, version_of(key, at), content, AsNewVersion(at))
-            outcome = attempts.decide(stands=partial(is_unopposed, result), has_fixed_time=not content.is_repeatable)
-            if outcome is not ConflictOutcome.RETRIED:
-                return at, result
-            at = self.next_id(at)
-
-    def new_id(
-        self, environ: Environ, after: Timestamp, original: Timestamp | None, *, is_marker: bool
-    ) -> tuple[Timestamp, Timestamp]:
-        """Returns the id for a version that follows the change `after`, and the time of its link's change.
-
-        original: The id of an imported version. Its link still follows `after`. An old tombstone would be reclaimed too
-        early, so that of a delete marker is never backdated.
-        """
-        following = next_version_id(after, proposed_id(environ, self.clock))
-        if original is None:
-            return following, following
-        environ[_ORIGINAL_ID] = original
-        return original, original if original > after and not is_marker else following
-
-    def original_ids(self, environ: Environ) -> list[Timestamp]:
-        """Returns the ids that an imported version may have, beginning with its original time, or none for any other.
-
-        Raises OperationRefused.
-        """
-        now = proposed_id(environ, self.clock)
-        wanted = take_original_time(Request(environ), now)
-        if isinstance(wanted, Response):
-            raise OperationRefused(wanted)
-        if wanted is None:
-            return []
-        return [Timestamp(ticks) for ticks in range(wanted.ticks, min(wanted.ticks + _ORIGINAL_IDS, now.ticks))]
 
     def time_named(self, text: str) -> Timestamp:
         """Returns the time at which a client reads, which may be `now`. Raises BadRequest."""
@@ -374,14 +321,14 @@ class ObjectStore:
     def _send(self, request: Environ, order: Order) -> WriteResult:
         is_deletion = request["REQUEST_METHOD"] == "DELETE"
         self.apply_order(request, order)
-        if (rule := _CONFLICT_RULES.get(type(order))) is not None:
-            request[keys.ON_CONFLICT] = rule
+        if is_unique := isinstance(order, AsNewVersion):
+            request[keys.ON_CONFLICT] = ConflictRule.UNIQUE
         response = call(self.app, request)
         response.body = (response.read(_RESPONSE_BYTES_MAX),)
         status = response.status
         if status == HTTPStatus.CONFLICT:
             # The callbacks of an upload can refuse it with this status too.
-            is_by_callback = rule is ConflictRule.UNIQUE and ID_TAKEN not in response.headers
+            is_by_callback = is_unique and ID_TAKEN not in response.headers
             return Refused(response) if is_by_callback else Conflicted(response)
         if response.is_success:
             return Superseded(response) if status == HTTPStatus.ACCEPTED else Applied(response)

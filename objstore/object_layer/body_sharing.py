@@ -1,6 +1,6 @@
-"""The steps for shared bodies (object_access/shared_bodies.py) that are the same in both formats.
+"""Prepares a bucket for shared bodies (object_access/shared_bodies.py), and gives a version its own body.
 
-entries/sharing.py and versions/sharing.py keep a body from being deleted. The functions raise OperationRefused.
+entries/sharing.py keeps a body from being deleted. The functions raise OperationRefused.
 """
 
 from contextlib import closing
@@ -27,7 +27,7 @@ def may_share(store: BoundStore, key: ClientPath) -> bool:
     info = store.info(key)
     if SHARES_BODIES in info.sysmeta:
         return True
-    try:  # Like snapshots, shared bodies need strong consistency, and no node of an earlier release.
+    try:  # Like snapshots, shared bodies need strong consistency.
         store.check_snapshot_support(info.policy_index)
     except LockRefused:
         return False

@@ -1,7 +1,9 @@
 """Gives versions their imported ids, and translates such an id into the own id (core/imported_ids.py).
 
-A request is translated before any rule sees it, so permissions, locks and both formats know only own ids. If several
+A request is translated before any rule sees it, so permissions and locks know only own ids. If several
 versions of a key have one imported id, it names the oldest. An import can only append versions, so it cannot take an id
+from objstore.object_layer.entries.key import KeyEntries
+from objstore.core.entries import whole_key
 from an existing one. The functions raise OperationRefused.
 """
 
@@ -24,7 +26,6 @@ from objstore.core.info import ContainerInfo
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import ClientPath
 from objstore.core.row_etag import split
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, inverted_id, is_plain_time
 from objstore.http.status import HTTPStatus
@@ -36,7 +37,6 @@ from objstore.object_access.permissions import importer_denial, require
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import NameState, ObjectStore
 from objstore.object_access.terms import WriteTerms
-from objstore.object_layer.histories import history_of
 
 _BEFORE_ALL = "9999999999.99998"
 """A marker that precedes every version of its key in a listing."""
@@ -62,22 +62,19 @@ def header_problem(request: ObjectRequest) -> str:
 
 
 def take_given_id(store: ObjectStore, request: ObjectRequest) -> None:
-    """Makes a PUT or DELETE store the id in its header GIVEN_ID, if it adds a version and may_keep() allows it."""
+    """Makes a PUT or DELETE store the id in its header GIVEN_ID, if it adds a version."""
     given = request.header(GIVEN_ID)
     if given is None or request.version_id or not request.info.keeps_versions:
         return
     require(importer_denial(request, GIVEN_ID))
-    if may_keep(BoundStore.of(store, request), request.path, request.info):
-        request.add_terms(WriteTerms(headers={IMPORTED_ID: given}))
+    flag_bucket(BoundStore.of(store, request), request.path, request.info)
+    request.add_terms(WriteTerms(headers={IMPORTED_ID: given}))
 
 
-def may_keep(store: BoundStore, key: ClientPath, info: ContainerInfo) -> bool:
-    """Flags the bucket and returns True, unless the cluster's stored format has no imported ids."""
-    if store.stored_format() < CHECKSUMS_FORMAT:
-        return False
+def flag_bucket(store: BoundStore, key: ClientPath, info: ContainerInfo) -> None:
+    """Makes the requests for a bucket look for imported ids. Call it before one is stored."""
     if HAS_IMPORTED_IDS not in info.sysmeta and not store.set_sysmeta(key, {HAS_IMPORTED_IDS: "true"}):
         raise StoreUnavailable("The bucket could not be prepared for imported version ids.")
-    return True
 
 
 # Reading
@@ -95,7 +92,7 @@ def with_own_id(
     may_be_imported_null = asked == NULL and request.is_s3 and not request.is_call
     if not (is_foreign(asked) or (may_be_imported_null and _lacks_null_version(request, read))):
         return request
-    version = find(BoundStore.of(store, request), request.path, request.info, asked)
+    version = find(BoundStore.of(store, request), request.path, asked)
     if version is None:
         return request if asked == NULL else request.naming(MISSING_VERSION)
     if version.found is None and request.method != "DELETE":  # A lost version can be deleted, as by its own id.
@@ -112,7 +109,7 @@ def with_own_marker(store: ObjectStore, request: ObjectRequest) -> ObjectRequest
     if not (query.get("marker") and is_foreign(query.get("version_marker", ""))):
         return request
     key = request.path._replace(obj=query["marker"])
-    version = find(BoundStore.of(store, request), key, request.info, query["version_marker"])
+    version = find(BoundStore.of(store, request), key, query["version_marker"])
     start = MISSING_VERSION if is_true(query.get("reverse")) else _BEFORE_ALL
     return request.with_parameter("version_marker", start if version is None else version.at.normal)
 
@@ -121,20 +118,19 @@ def imported_id_of(store: ObjectStore, request: ObjectRequest) -> str:
     """Returns the imported id of the version that a request names, or '' if it has none or cannot be read."""
     if not is_plain_time(request.version_id):
         return ""
-    history = history_of(BoundStore.of(store, request), request.path, request.info)
     try:
-        return imported_id(history.find(Timestamp.parse(request.version_id))[1].headers)
+        return imported_id(KeyEntries.of(store, request).find(Timestamp.parse(request.version_id))[1].headers)
     except StoreUnavailable:
         return ""
 
 
-def find(store: BoundStore, key: ClientPath, info: ContainerInfo, wanted: str) -> ImportedVersion | None:
-    """Returns the version that an imported id names. `info` has the format of the key.
+def find(store: BoundStore, key: ClientPath, wanted: str) -> ImportedVersion | None:
+    """Returns the version that an imported id names.
 
     A row only says where to look. It is passed over if its version has a tombstone or is a restored copy, and for no
     other reason, because a later version must not respond in place of a damaged one.
     """
-    for at, name in _listed(store, key, info, wanted):
+    for at, name in _listed(store, key, wanted):
         try:
             found = store.head(name, if_expired=True)
         except StoreUnavailable:
@@ -149,16 +145,14 @@ def find(store: BoundStore, key: ClientPath, info: ContainerInfo, wanted: str) -
     return None
 
 
-def _listed(
-    store: BoundStore, key: ClientPath, info: ContainerInfo, wanted: str
-) -> Iterator[tuple[Timestamp, ClientPath]]:
+def _listed(store: BoundStore, key: ClientPath, wanted: str) -> Iterator[tuple[Timestamp, ClientPath]]:
     """Yields the own ids and the stored names of the rows with an imported id, oldest first."""
-    container, prefix = history_of(store, key, info).rows_of_versions()
-    for row in store.rows(container, prefix, reverse=True, more={OF_VERSIONS: "true", ID_PARAMETER: wanted}):
+    prefix = whole_key(key.obj or "")
+    for row in store.rows(key, prefix, reverse=True, more={OF_VERSIONS: "true", ID_PARAMETER: wanted}):
         own_id = inverted_id(row["name"].removeprefix(prefix))
-        # Servers of earlier releases return all rows, and so does the merge of replicas that cannot be repaired.
+        # The merge of replicas that cannot be repaired returns all rows.
         if is_plain_time(own_id) and split(row["hash"])[1].get(ID_PARAMETER) == wanted:
-            yield Timestamp.parse(own_id), container._replace(obj=row["name"])
+            yield Timestamp.parse(own_id), key._replace(obj=row["name"])
 
 
 def _lacks_null_version(request: ObjectRequest, read: Callable[[ObjectRequest], SubResponse]) -> bool:

@@ -9,18 +9,20 @@ from urllib.parse import unquote
 
 from objstore.core.listing import OF_VERSIONS, Selection
 from objstore.core.names import RESERVED
+from objstore.core.row_etag import joined, split
+from objstore.core.timestamp import Timestamp
 from objstore.core.undo import NEXT_MARKER
-from objstore.core.version_names import AFTER_IDS
+from objstore.core.version_names import AFTER_IDS, NULL_PARAMETER, parse_version_name, versions_container, with_id
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
 from objstore.http.wsgi.response import retry_needed
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import OperationRefused
-from objstore.object_access.kept_keys import REMEDY, hidden_of, key_refusal
-from objstore.object_access.links import version_of_row
+from objstore.object_access.kept_keys import OF_BUCKET, REMEDY, hidden_of, key_refusal
 from objstore.object_access.permissions import read_denial, write_denial
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
+from objstore.object_layer.entries.listing import show_current
 
 
 def check_key(store: ObjectStore, request: ObjectRequest) -> None:
@@ -29,8 +31,22 @@ def check_key(store: ObjectStore, request: ObjectRequest) -> None:
         raise OperationRefused(denial(request) or refused)
 
 
+def list_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
+    """Lists the current objects of a bucket with kept keys. The row of a link describes its version."""
+    _check_bucket(request)
+    root = "/{}/{}/{}/".format(*request.path[:3])
+
+    def show(row: Row) -> None:
+        if (version_id := version_of_row(row, request.path.container or "")) is not None:
+            _show_link(row, root, version_id, has_own_time=request.is_s3)
+        show_current(None if request.is_s3 else root, row)
+
+    return store.execute_listing(request, b"name", show)
+
+
 def checked_page(store: ObjectStore, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse:
     """Executes a listing of versions or of an earlier state, and refuses a page that may lack rows of a kept key."""
+    _check_bucket(request)
     selection = request.selection(store.page_rows)
     # A key can only cease to be kept, so these are read first.
     old_rows = BoundStore.of(store, request).page(hidden_of(request.path), _old_query(request, selection))
@@ -52,6 +68,34 @@ def checked_page(store: ObjectStore, request: ObjectRequest, execute: Callable[[
         why = f"The listing reaches {kept[0]!r}, which still has the format of an earlier release. {REMEDY}"
         raise OperationRefused(retry_needed(why))
     return request.respond_with_rows(response, rows)
+
+
+def version_of_row(row: Row, container: str) -> str | None:
+    """Returns the id of the version to which a bucket's row (as the symlink filter returns it) links, or None."""
+    parts = unquote(row.get("symlink_path", ""), errors="surrogateescape").split("/", 4)
+    if len(parts) < 5 or parts[3] != versions_container(container):
+        return None
+    found = parse_version_name(parts[4])
+    return found[1] if found is not None and found[0] == row.get("name") else None
+
+
+def _check_bucket(request: ObjectRequest) -> None:
+    if request.info.has_links:
+        raise OperationRefused(read_denial(request) or retry_needed(OF_BUCKET))
+
+
+def _show_link(row: Row, root: str, version_id: str, *, has_own_time: bool) -> None:
+    """With `has_own_time`, the row gets the version's timestamp, which differs from the link's after a restore."""
+    etag = row.pop("symlink_etag", row["hash"])
+    parameters = split(row["hash"])[1] if ";" in row["hash"] else {}
+    written = parameters.pop(NULL_PARAMETER, version_id)
+    row["hash"] = joined(etag, parameters) if parameters else etag
+    row["bytes"] = row["bytes"] or row.get("symlink_bytes", 0)
+    row.pop("symlink_bytes", None)
+    row["symlink_path"] = with_id(root + row["name"], version_id)
+    row["version_symlink"] = True
+    if has_own_time:
+        row["last_modified"] = Timestamp.parse(written).isoformat
 
 
 def _old_query(request: ObjectRequest, selection: Selection) -> dict[str, str]:

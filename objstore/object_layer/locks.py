@@ -1,7 +1,7 @@
 """Object requests for buckets with object lock, from both APIs. See doc/decisions/0034-object-lock.md.
 
 The proxy enforces the locks of stored versions. This module gives versions their lock, and evaluates the permissions
-that only matter for locked versions. Each function ends in that of the same name for versions, and may raise
+that only matter for locked versions. Each function ends in that of the same name in entries/requests.py, and may raise
 LockRefused.
 """
 
@@ -24,14 +24,14 @@ from objstore.object_access.permissions import permits, require, write_denial
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_access.terms import WriteTerms
-from objstore.object_layer.formats import format_of
+from objstore.object_layer.entries import requests
 from objstore.runtime.confirmed_time import deadline_refusal
 
 
 def get(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Leaves out the parts of the lock that an S3 client may not read. The gatekeeper hides it from the others."""
     asked = request.with_terms()
-    response = format_of(request.info).get(store, request)
+    response = requests.get(store, request)
     if LOCK not in response.headers or not request.is_s3:
         return response
     lock = lock_of(response.headers)
@@ -57,8 +57,8 @@ def put(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         lock = replace(lock, retention=default.starting_at(store.clock.now().seconds))
     if lock.retention is not None or lock.hold == ON:
         check_lockable(request.header)
-    requested_locks.apply(request, lock)  # A restore that only moves the link does not use it.
-    return format_of(request.info).put(store, request)
+    requested_locks.apply(request, lock)
+    return requests.put(store, request)
 
 
 def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -67,13 +67,13 @@ def post(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         note_bypass(request)
     elif not request.is_s3:
         requested_locks.check_swift_headers(request)
-    return format_of(request.info).post_with_locks(store, request)
+    return requests.post(store, request)
 
 
 def delete(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     if request.version_id:
         note_bypass(request)
-    return format_of(request.info).delete_with_locks(store, request)
+    return requests.delete(store, request)
 
 
 def note_bypass(request: ObjectRequest) -> None:

@@ -34,7 +34,7 @@ _NEEDS_COPY = (
 
 
 def replace_metadata(post: Execute, put: Execute, store: ObjectStore, request: ObjectRequest) -> SubResponse:
-    """Executes the POST in a bucket with entries. Raises OperationRefused."""
+    """Executes the POST in a bucket with versions. Raises OperationRefused."""
     terms, known_id = WriteTerms(replaces_metadata=True), ""
     has_restored = False
     for _ in range(2 * REREADS):

@@ -29,9 +29,8 @@ from objstore.object_access.permissions import (
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_access.subrequests import with_version
-from objstore.object_layer.formats import format_of
+from objstore.object_layer.entries.history import BucketHistory, HistoryEntry, KeyHistory, RowOfKey
 from objstore.object_layer.page_reads import PageReads
-from objstore.object_layer.versions.history import HistoryEntry, KeyHistory, RowOfKey
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
 
@@ -47,7 +46,7 @@ def get(read: Callable[[ObjectRequest], SubResponse], store: ObjectStore, reques
     for _ in range(_READ_ATTEMPTS):
         history = KeyHistory(request.path.obj or "")
         if request.has_versions:
-            history = format_of(request.info).bucket_history(PageReads(bound), request.path, at).of_key(history.name)
+            history = BucketHistory(PageReads(bound), request.path, at).of_key(history.name)
         version = history.version_at(at)
         admission = _admitted(request, history, version)
         if version is None:
@@ -115,7 +114,7 @@ def listing(
     if selection.reverse or selection.end_marker or selection.path is not None or "versions" in request.query:
         raise BadRequest("This listing does not accept reverse, end_marker, path or versions.")
     reads = PageReads(BoundStore.of(store, own))
-    history = format_of(request.info).bucket_history(reads, request.path, at)
+    history = BucketHistory(reads, request.path, at)
     rows, next_marker = history.page(selection, rows_of_keys(reads))
     response.header_list += [(SHOWN_AT, at.normal), *([(NEXT_MARKER, quoted(next_marker))] if next_marker else [])]
     return request.respond_with_rows(response, rows)

@@ -2,18 +2,16 @@
 
 from objstore.authz.bucket_access import bucket_access
 from objstore.authz.snapshots import dependence_refusal
-from objstore.core.errors import RetryNeeded
 from objstore.core.segment_names import bucket_of
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.response import Response, response_for_error, retry_needed
+from objstore.http.wsgi.response import Response, retry_needed
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_access.errors import OperationRefused
 from objstore.object_access.kept_keys import OF_BUCKET
 from objstore.object_access.permissions import has_identity_policies, owner_denial, owns_account, require
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_layer import locks
-from objstore.object_layer.formats import format_of
+from objstore.object_layer.entries.requests import check_removal
 
 WOULD_SUCCEED = HTTPStatus.NOT_MODIFIED
 """The status of a check that has passed. It is no success, so that no filter takes it for a deletion."""
@@ -24,13 +22,10 @@ def check(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     if request.path.obj is None:
         require(owner_denial(request) or dependence_refusal(request.info, "BucketNotEmpty", "delete it"))
         require(retry_needed(OF_BUCKET) if request.info.has_kept_keys else None)
-        if request.info.conversion is not None:
-            why = "Its versions are being converted. Complete that with `objstore bucket convert`."
-            raise OperationRefused(response_for_error(HTTPStatus.CONFLICT, RetryNeeded(why)))
     elif request.version_id and request.has_versions:
         if request.info.has_object_lock:
             locks.note_bypass(request)
-        format_of(request.info).check_version_removal(store, request)
+        check_removal(store, request)
     else:
         request.authorize()
     return request.respond(Response(WOULD_SUCCEED))

@@ -14,9 +14,9 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
 from objstore.object_layer import past
-from objstore.object_layer.formats import format_of
+from objstore.object_layer.entries.history import KeyHistory, RowOfKey
 from objstore.object_layer.page_reads import PageReads
-from objstore.object_layer.versions.history import KeyHistory, RowOfKey
+from objstore.object_layer.snapshots.reads import SnapshotReader
 
 
 def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
@@ -29,7 +29,7 @@ def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
             return _last_loss
         wanted = past.rows_at(at)
         if SNAPSHOT in query:
-            reader = format_of(request.info).snapshot_reader(store, request, query[SNAPSHOT], reads)
+            reader = SnapshotReader(store, request, query[SNAPSHOT], reads)
             wanted = _matching(reader.keys(Selection(0, query.get("marker", ""), prefix=query.get("prefix", ""))))
         return wanted if query[CHANGES] == ALL else lambda history: _change(history, wanted(history), is_complete)
 
@@ -86,10 +86,11 @@ def _is_altered(history: KeyHistory, wanted: Row) -> bool:
 
 def _last_loss(history: KeyHistory) -> Row | None:
     """Returns the step for a key's newest version that has been deleted or overwritten, and is not shown again."""
-    lost: Row = {"lost": Timestamp.parse(history.linked).isoformat} if history.linked else {}
+    current_id = "" if history.current_id == NULL else history.current_id
+    lost: Row = {"lost": Timestamp.parse(current_id).isoformat} if current_id else {}
     for version in history.versions:
-        if history.linked and version.written >= history.linked:
-            continue  # It is the current version, a copy of it, or an upload that has not become current.
+        if version.written == current_id:
+            continue  # It is the current version, or the null entry of which that is a copy.
         if not version.is_marker and not history.shows(version.id):
             return _step(history, past.listed_row(history, version)) | lost
         lost = {"lost": Timestamp.parse(version.written).isoformat}

@@ -29,7 +29,7 @@ from objstore.object_access.errors import OperationRefused
 from objstore.object_access.permissions import require, write_denial
 from objstore.object_access.request import ObjectRequest, RestoreTerms, is_enabled
 from objstore.object_access.store import ObjectStore
-from objstore.object_layer.histories import history_of
+from objstore.object_layer.entries.key import KeyEntries
 
 _CONTENT_BYTES = "x-object-sysmeta-slo-size"
 _NEEDS_NEW_VERSION = "The bucket no longer accepts this version's ACL or encryption. Enable versioning to restore it."
@@ -42,7 +42,7 @@ def admitted(
 ) -> SubResponse:
     """Executes a PUT that names a version with put(), once the version's attributes have been admitted."""
     at = parse_id(request.version_id)
-    found = None if at is None else history_of(BoundStore.of(store, request), request.path, request.info).find(at)[1]
+    found = None if at is None else KeyEntries.of(store, request).find(at)[1]
     if found is None or not found.is_there:
         return put(store, request)
     if request.parameter(IF_LATEST) is not None and _denial(request, Admission()) is not None:
@@ -63,7 +63,7 @@ def admitted(
 
 
 def check_quotas(request: ObjectRequest) -> None:
-    """Admits a restore that adds a version. One that only moves the link needs no space."""
+    """Admits a restore that adds a version. One that only shows the latest entry again needs no space."""
     if request.restore_terms is not None and request.quotas is not None:
         access = request.restore_terms.access
         access = replace(access, bucket=replace(access.bucket, quotas=request.quotas))

@@ -1,4 +1,4 @@
-"""The steps of a restore that are the same in both formats. The functions raise OperationRefused.
+"""The checks and preparations of a restore (entries/restore.py). The functions raise OperationRefused.
 
 A restore adds a version again as the newest one, and so leaves the history of its key as it was. The new version shares
 the old one's body, or the parts of its manifest (parts.py), unless its terms (restore_terms.py) need another
@@ -13,7 +13,7 @@ from objstore.core.names import ClientPath
 from objstore.core.object_lock import LOCK, check_lockable
 from objstore.core.timestamp import Timestamp
 from objstore.core.undo import IF_LATEST
-from objstore.core.uploads import S3_ETAG, UPLOAD_ID, is_id
+from objstore.core.uploads import UPLOAD_ID, is_id
 from objstore.core.version_names import parse_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response, bad_request
@@ -63,7 +63,7 @@ def with_parts(
     if not (encryption and is_id(upload := source.get(UPLOAD_ID, ""))):
         return add(None)
     parts = UploadCopy(store, request, upload, encryption)
-    return parts.complete(partial(add, parts), source.get(S3_ETAG, ""))
+    return parts.complete(partial(add, parts))
 
 
 def no_version() -> OperationRefused:

@@ -6,14 +6,14 @@ A container's settings select the rules that a change passes, from the outside i
     imported_ids.py translates the id that a version has had in another store
     events.py       queues its event; optional_events.py sends it to watchers
     locks.py        gives a new version its lock
-    formats.py      keeps the old object as a version; so does legacy.py in a container with an archive
+    entries/        keeps the old object as a version; so does legacy.py in a container with an archive
     replicas/       merges the versions of another cluster instead
 
 The package object_access executes their steps.
 """
 
 import logging
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from objstore.authz.object_lock import lock_refusal
@@ -58,16 +58,15 @@ from objstore.object_layer import (
     restore_plans,
     restore_terms,
 )
-from objstore.object_layer.conversion import requests as conversion
-from objstore.object_layer.entries.listing import of_both_formats
-from objstore.object_layer.formats import format_of
+from objstore.object_layer.entries import listing, requests
 from objstore.object_layer.metadata_changes import replace_metadata
 from objstore.object_layer.parts import PartCleanup, UploadedObject, uploaded_object
 from objstore.object_layer.replicas.merge import IncomingReplica, ReplicaMerge
 from objstore.object_layer.restores import parameter_problem
 from objstore.object_layer.snapshots.reads import list_snapshot
+from objstore.object_layer.upload_parts import UploadedPart
 from objstore.object_layer.upload_records import RememberedRecords
-from objstore.object_layer.uploads import StoredUpload, UploadContainer, UploadedPart
+from objstore.object_layer.uploads import StoredUpload, UploadContainer
 from objstore.runtime.clock import Clock
 from objstore.wire.object_change import REPLACED_UPLOAD
 
@@ -80,13 +79,10 @@ class ObjectService:
     """The object layer of one pipeline, whose inner part is `app`. Errors are returned as responses.
 
     page_rows: The number of rows in a full page of a listing, or 0 if it is unknown.
-    own_policies: The storage policies whose engine Swift's servers cannot run. The response to a write then names the
-    upload of the object that it has replaced.
     """
 
-    def __init__(self, app: WSGIApp, clock: Clock, page_rows: int = 0, own_policies: Container[int] = ()) -> None:
+    def __init__(self, app: WSGIApp, clock: Clock, page_rows: int = 0) -> None:
         self.store = ObjectStore(app, clock, page_rows)
-        self._own_policies = own_policies
         self._records = RememberedRecords()
         self._segment_users = SegmentUsers()
 
@@ -106,17 +102,17 @@ class ObjectService:
         sysmeta = request.info.sysmeta
         if NOTIFICATIONS in sysmeta or WATCHED in sysmeta:
             return optional_events.accessed(request, partial(self._read, request), self.store.clock)
-        return self._run(request, locks.get, format_of(request.info).get, _without_versions)
+        return self._run(request, locks.get, requests.get, _without_versions)
 
     def put(self, request: ObjectRequest) -> SubResponse:
         locked: Operation = locks.put
-        versioned = format_of(request.info).put
+        versioned: Operation = requests.put
         if request.version_id:
             locked, versioned = (partial(restore_terms.admitted, put) for put in (locked, versioned))
         return self.change(request, lambda: self._run(request, locked, versioned, legacy.put))
 
     def post(self, request: ObjectRequest) -> SubResponse:
-        if request.is_s3 or not request.info.has_entries:
+        if request.is_s3 or not request.has_versions:
             return self._post(request)
         try:
             return replace_metadata(self._post, self.put, self.store, request)
@@ -124,11 +120,10 @@ class ObjectService:
             return request.respond(refused.response)
 
     def _post(self, request: ObjectRequest) -> SubResponse:
-        return self._run(request, locks.post, format_of(request.info).post, _without_versions)
+        return self._run(request, locks.post, requests.post, _without_versions)
 
     def delete(self, request: ObjectRequest) -> SubResponse:
-        versioned = format_of(request.info).delete
-        return self.change(request, lambda: self._run(request, locks.delete, versioned, legacy.delete))
+        return self.change(request, lambda: self._run(request, locks.delete, requests.delete, legacy.delete))
 
     def check_delete(self, request: ObjectRequest) -> SubResponse:
         """Responds to a DELETE with its refusal or with removal_checks.WOULD_SUCCEED, and changes nothing."""
@@ -150,32 +145,19 @@ class ObjectService:
     def list_objects(self, request: ObjectRequest) -> SubResponse:
         """Executes the GET of a bucket."""
         if request.snapshot is not None or request.parameter(AT) is not None:
-            return responding(partial(_of_history, _listing_of(request)), self.store, request)
-        is_mixed = request.info.conversion is not None or request.info.has_kept_keys
-        return responding(of_both_formats if is_mixed else format_of(request.info).list_objects, self.store, request)
+            return responding(_list_history, self.store, request)
+        operation = kept_keys.list_objects if request.info.has_kept_keys else listing.of_objects
+        return responding(operation, self.store, request)
 
     def list_versions(self, request: ObjectRequest) -> SubResponse:
-        return responding(partial(_of_history, _listing_of(request)), self.store, request)
+        return responding(_list_history, self.store, request)
 
-    def convert(self, request: ObjectRequest) -> SubResponse:
-        """Executes the POST that converts a part of a bucket to the other format of versions."""
-        # The record of the conversion is outside the bucket.
-        BoundStore.of(self.store, request).require_majorities(request.info.policy_index)
-        return responding(conversion.convert, self.store, request)
-
-    def in_format(self, operation: ObjectCall, request: ObjectRequest) -> SubResponse:
-        """Executes an operation on an object of a bucket with versions. Raises OperationRefused."""
+    def for_key(self, operation: ObjectCall, request: ObjectRequest) -> SubResponse:
+        """Executes an operation on an object, unless the upgrade has kept its key. Raises OperationRefused."""
         if request.info.has_kept_keys:
             kept_keys.check_key(self.store, request)
-        is_translated = request.version_id and HAS_IMPORTED_IDS in request.info.sysmeta
-        execute = partial(self._with_own_id, operation) if is_translated else partial(operation, self)
-        return conversion.of_key(self.store, request, execute)
-
-    def _with_own_id(self, operation: ObjectCall, request: ObjectRequest) -> SubResponse:
-        try:
+        if request.version_id and HAS_IMPORTED_IDS in request.info.sysmeta:
             request = imported_ids.with_own_id(self.store, request, self._read)
-        except OperationRefused as refused:  # A read is repeated if a conversion has caused this.
-            return request.respond(refused.response)
         return operation(self, request)
 
     # Multipart uploads. These operations raise OperationRefused, and are requested with as_call().
@@ -184,7 +166,7 @@ class ObjectService:
         """Returns the uploads of the bucket. The client must be allowed to write the key, or to list the bucket."""
         require(read_denial(request) if request.path.obj is None else write_denial(request))
         store = BoundStore.of(self.store, request)
-        store.require_majorities(request.info.policy_index)
+        store.require_majorities()
         return UploadContainer(PartCleanup(store), request, self._records)
 
     def create_upload(self, request: ObjectRequest) -> SubResponse:
@@ -199,14 +181,13 @@ class ObjectService:
     ) -> SubResponse:
         return self._upload(request, upload).put_part(number, checksum)
 
-    def put_nested_manifest(self, request: ObjectRequest, upload: str, first: int, digest: str = "") -> SubResponse:
+    def put_nested_manifest(self, request: ObjectRequest, upload: str, first: int, digest: str) -> SubResponse:
         return self._upload(request, upload).put_manifest(first, digest)
 
     def complete_upload(
         self,
         request: ObjectRequest,
         upload: str,
-        record: Mapping[str, str],
         unused: Sequence[int],
         chosen: Sequence[UploadedPart] = (),
         *,
@@ -214,7 +195,7 @@ class ObjectService:
     ) -> SubResponse:
         """Executes the PUT of an upload's manifest, and ends the upload as StoredUpload.complete() does."""
         put = partial(self.put, request)
-        return self._upload(request, upload).complete(put, record, unused, chosen, may_be_lost=may_be_lost)
+        return self._upload(request, upload).complete(put, unused, chosen, may_be_lost=may_be_lost)
 
     def release_parts(self, request: ObjectRequest, key: str, upload: str) -> SubResponse:
         """Executes the release that the expirer has found in its queue. The request names the bucket."""
@@ -236,7 +217,7 @@ class ObjectService:
 
     def _parts(self, request: ObjectRequest) -> PartCleanup:
         """Returns the cleanup that follows a request, which itself keeps its consistency."""
-        return PartCleanup(BoundStore.of(self.store, request).with_majorities(request.info.policy_index))
+        return PartCleanup(BoundStore.of(self.store, request).with_majorities())
 
     def _upload(self, request: ObjectRequest, upload: str) -> StoredUpload:
         return self.uploads(request).upload(request.path.obj or "", upload)
@@ -245,7 +226,7 @@ class ObjectService:
 
     def _read(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD without an event."""
-        return self._run(request, locks.get, format_of(request.info).get, _without_versions)
+        return self._run(request, locks.get, requests.get, _without_versions)
 
     def _run(self, request: ObjectRequest, locked: Operation, versioned: Operation, archived: Operation) -> SubResponse:
         """Executes the operation that the container's settings select."""
@@ -283,9 +264,8 @@ class ObjectService:
             execute = partial(events.notified, request, execute, self._read, self.store.clock)
         if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not is_of_version):
             return execute()  # The bucket has had no uploads, or the old object remains as a version.
-        # With links to versions or during a move, the write itself does not meet the object that it removes.
-        is_direct = (info.has_entries or not request.has_versions) and not (info.has_legacy_versions or info.is_moving)
-        if is_direct and info.policy_index in self._own_policies:
+        # With an archive or during a move, the write itself does not meet the object that it removes.
+        if not (info.has_legacy_versions or info.is_moving):
             response = execute()
             upload = response.headers.get(REPLACED_UPLOAD)
             before = UploadedObject(upload) if upload else None
@@ -351,15 +331,15 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
         return request.respond(refused.response)
 
 
-def _of_history(listing: Operation, store: ObjectStore, request: ObjectRequest) -> SubResponse:
-    if request.info.has_kept_keys:
-        return kept_keys.checked_page(store, request, partial(listing, store, request))
-    return conversion.of_history(store, request, partial(listing, store))
+def _list_history(store: ObjectStore, request: ObjectRequest) -> SubResponse:
+    """Lists the versions of a bucket, one of its snapshots, or an earlier state."""
+    execute = partial(_listing_of(request), store, request)
+    return kept_keys.checked_page(store, request, execute) if request.info.has_kept_keys else execute()
 
 
 def _listing_of(request: ObjectRequest) -> Operation:
     if request.snapshot is not None:
-        return lambda store, own: list_snapshot(store, own, format_of(own.info).snapshot_reader)
+        return list_snapshot
     if request.parameter(AT) is None:
         return _list_versions
     return past.list_objects if request.parameter(CHANGES) is None else restore_plans.list_changes
@@ -368,7 +348,7 @@ def _listing_of(request: ObjectRequest) -> Operation:
 def _list_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     if HAS_IMPORTED_IDS in request.info.sysmeta:
         request = imported_ids.with_own_marker(store, request)
-    return format_of(request.info).list_versions(store, request)
+    return listing.of_versions(store, request)
 
 
 def _without_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:

@@ -1,14 +1,12 @@
-"""The interface to the versions of one key, which both formats implement (histories.py)."""
+"""Finds the names of one key that may have a multipart object."""
 
 import re
-from collections.abc import Iterable, Iterator
-from typing import NamedTuple, Protocol
+from collections.abc import Iterator
+from typing import NamedTuple
 
-from objstore.core.imported_ids import ID_PARAMETER
 from objstore.core.names import ClientPath
 from objstore.core.row_etag import split
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, NULL_PARAMETER, is_deleted, is_plain_time, parse_version_name
 from objstore.http.wsgi.listing_rows import Row
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.errors import StoreUnavailable
@@ -17,47 +15,11 @@ from objstore.object_access.store import NameState
 _is_md5 = re.compile(r"[0-9a-f]{32}").fullmatch
 
 
-class VersionRow(NamedTuple):
-    """A version or delete marker, as it appears in the listing. `written` differs from `at` only for a null version."""
-
-    at: Timestamp
-    is_null: bool
-    is_marker: bool
-    written: Timestamp
-    imported_id: str = ""
-
-    @property
-    def id(self) -> str:
-        return NULL if self.is_null else self.at.normal
-
-
 class PossibleOwner(NamedTuple):
     """A name that may have a multipart object, and the row that says so, if any."""
 
     name: ClientPath
     row: Row | None = None
-
-
-class VersionHistory(Protocol):
-    """The versions of one key, read with the system's permissions. The methods raise OperationRefused."""
-
-    def listed(self, *, is_brief: bool = False) -> Iterator[VersionRow]:
-        """Yields the versions, newest first. With `is_brief`, the caller usually needs only the first few."""
-
-    def find(self, at: Timestamp) -> tuple[ClientPath, NameState]:
-        """Returns the name under which the version with an id is stored, and what that name has."""
-
-    def rows_of_versions(self) -> tuple[ClientPath, str]:
-        """Returns the container that lists the versions with ids, and what precedes the inverted id in their names."""
-
-    def latest_id(self) -> str:
-        """Returns the id that the Swift API lists for the current version, or else for the newest, or NO_VERSION."""
-
-    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[PossibleOwner]:
-        """Yields each name that may have a multipart object with an S3 ETag, or with any if that is empty.
-
-        at: The timestamp of one such object, if it is known. The key itself comes first.
-        """
 
 
 def is_multipart_row(row: Row, etag: str) -> bool:
@@ -88,13 +50,3 @@ def listed_multipart_names(
     for row in store.rows(container, prefix):
         if row["name"] != own and is_multipart_row(row, etag):
             yield PossibleOwner(container._replace(obj=row["name"]), row)
-
-
-def version_rows(rows: Iterable[Row]) -> Iterator[VersionRow]:
-    """Parses rows of the hidden container."""
-    for row in rows:
-        if (found := parse_version_name(row["name"])) is not None:
-            at, marks = Timestamp.parse(found[1]), split(row.get("hash", ""))[1]
-            null, imported = marks.get(NULL_PARAMETER), marks.get(ID_PARAMETER, "")
-            written = Timestamp.parse(null) if null and is_plain_time(null) else at
-            yield VersionRow(at, null is not None, is_deleted(row.get("content_type", "")), written, imported)

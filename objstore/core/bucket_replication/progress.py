@@ -12,7 +12,7 @@ from objstore.core.bucket_replication.rules import Destination, ReplicationRule,
 from objstore.core.bucket_replication.status import BucketComparison
 from objstore.core.entries import entry_name
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, version_name, versions_container
+from objstore.core.version_names import NULL
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,14 +114,10 @@ class Nomination(NamedTuple):
     is_deleted: bool = False
     is_new: bool = True
 
-    def stored_in(self, bucket: str, *, has_entries: bool) -> tuple[str, str]:
-        """Returns the container and the name of the version's row. `has_entries` is the key's current format."""
-        if self.version_id == NULL:
-            return bucket, self.key
-        at = Timestamp.parse(self.version_id)
-        if has_entries:
-            return bucket, entry_name(self.key, at)
-        return versions_container(bucket), version_name(self.key, at)
+    @property
+    def row_name(self) -> str:
+        """The name of the version's row in its bucket."""
+        return self.key if self.version_id == NULL else entry_name(self.key, Timestamp.parse(self.version_id))
 
 
 @dataclass(frozen=True, slots=True)

@@ -167,7 +167,7 @@ class Encryption:
         """Returns the encryption that a PUT or POST needs because of its request, its bucket or its object."""
         requested = requested_encryption(environ, path, self._app)
         if requested is None and environ["REQUEST_METHOD"] == "POST" and self._encrypts and not self._encrypts_all:
-            return encryption_of_posted(self._app, environ, path)
+            return encryption_of_posted(self._app, environ)
         return requested
 
     def _check_enabled(self, environ: Environ) -> None:

@@ -2,13 +2,11 @@
 
 from objstore.core.encryption import ENCRYPTION, SSE_S3, ObjectEncryption
 from objstore.core.http.headers import environ_key
-from objstore.core.names import ClientPath, wsgi_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.encryption.headers import BODY_META, META_KEY
-from objstore.object_access.links import SymlinkTarget
 from objstore.wire.request import ALLOW_RESERVED
 
 SEALED_METADATA = "X-Object-Sysmeta-Objstore-Sealed-Metadata"
@@ -16,7 +14,7 @@ SEALED_METADATA = "X-Object-Sysmeta-Objstore-Sealed-Metadata"
 SEALED_METADATA_KEY = environ_key(SEALED_METADATA)
 
 
-def encryption_of_posted(app: WSGIApp, environ: Environ, path: ClientPath) -> ObjectEncryption | None:
+def encryption_of_posted(app: WSGIApp, environ: Environ) -> ObjectEncryption | None:
     """Returns the encryption of the object whose user metadata a Swift POST replaces, or None if it has none.
 
     An S3 request states the encryption itself. If the object cannot be examined, it is assumed to be encrypted.
@@ -24,10 +22,6 @@ def encryption_of_posted(app: WSGIApp, environ: Environ, path: ClientPath) -> Ob
     if keys.S3_REQUEST in environ or not any(key.startswith(META_KEY) for key in environ):
         return None
     found = _head(app, environ, environ["PATH_INFO"])
-    link = SymlinkTarget.of(found.headers, path)
-    if link is not None and link.is_own_version(path):
-        # The link to the current version stores the metadata too, before the POST is redirected.
-        found = _head(app, environ, wsgi_of(link.path(path.version)))
     stated = ObjectEncryption.load(found.headers.get(ENCRYPTION))
     if stated is None and (BODY_META.lower() in found.headers or found.status >= HTTPStatus.INTERNAL_SERVER_ERROR):
         return ObjectEncryption(SSE_S3)

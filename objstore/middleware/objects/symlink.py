@@ -8,9 +8,6 @@ The target must also be within the limits of each link on the way (core/referenc
 these links must still be allowed to read the target of a dynamic one (reference_authors.py).
 
 A static link also records the target's ETag, and returns 409 once the target has a different one.
-
-A link that versioning created does not count towards the limit on chained links. Any client that may read such a link
-may follow it into the versions container of the same container.
 """
 
 from collections.abc import Callable, Iterable
@@ -37,7 +34,7 @@ from objstore.core.reference_limits import (
     combined,
     permits,
 )
-from objstore.core.version_names import NULL, VERSION_ID, VERSION_LINK, with_id
+from objstore.core.version_names import NULL, VERSION_ID, with_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
@@ -60,7 +57,6 @@ from objstore.object_access.links import (
     TARGET_ACCOUNT,
     TARGET_BYTES,
     TARGET_ETAG,
-    VERSION_PATH,
     RowEtags,
     SymlinkTarget,
     row_etags_of,
@@ -72,8 +68,6 @@ from objstore.object_access.shared_bodies import read_joined
 SOURCE = "SYM"
 DEFAULT_TYPE = "application/symlink"
 _SHOWN_ID = VERSION_ID.lower()
-_HOPS_MAX = 10
-"""The limit on all hops, including the system's links, which do not count towards symloop_max."""
 _ROW_PARAMETERS = ("symlink_target", "symlink_target_account", "symlink_target_etag", "symlink_target_bytes")
 _SLO_SIZE = "x-object-sysmeta-slo-size"
 
@@ -130,63 +124,48 @@ class Symlink:
             start_response(response.status_line, _link_headers(response))
             return response.body
         entry_id = response.headers.get(VERSION_ID.lower())
-        if entry_id is not None and VERSION_LINK in response.headers:  # The key is being converted.
-            entry_id = (link.version_id(path) if (link := SymlinkTarget.of(response.headers, path)) else "") or entry_id
         try:
-            response, version_headers = self._follow(environ, path, response)
+            response, further = self._follow(environ, path, response)
         except _Refused as refused:
             return refused.response(environ, start_response)
-        if entry_id is not None:  # The proxy has reported the id of the link, which is a version in the native format.
-            headers = [pair for pair in (*response.header_list, *version_headers) if pair[0] != VERSION_ID]
-            response.header_list, version_headers = headers, [(VERSION_ID, entry_id)]
+        if entry_id is not None:  # The proxy has reported the id of the link, which is a version itself.
+            headers = [pair for pair in (*response.header_list, *further) if pair[0] != VERSION_ID]
+            response.header_list, further = headers, [(VERSION_ID, entry_id)]
         if response.status == HTTPStatus.NOT_FOUND:  # A delete marker of the target is not one of the link.
             response.header_list = [pair for pair in response.header_list if pair[0].lower() != LATEST_MARKER]
-        start_response(response.status_line, [*response.header_list, *version_headers])
+        start_response(response.status_line, [*response.header_list, *further])
         return response.body
 
     def _follow(
         self, environ: Environ, path: ClientPath, response: SubResponse
     ) -> tuple[SubResponse, list[tuple[str, str]]]:
         """Follows a chain of links. Returns (final response, headers that identify its object). Raises _Refused."""
-        counted, location, limits, authors = 0, "", "", ""
-        version_headers: list[tuple[str, str]] = []
-        hop, is_of_other_key = environ, False
-        for _ in range(_HOPS_MAX):
+        location, limits, authors, hop = "", "", "", environ
+        for hop_count in range(self._loop_max + 1):
             try:
                 link = SymlinkTarget.of(response.headers, path)
             except BadRequest:
                 response.discard()
                 raise _Refused(_text(HTTPStatus.CONFLICT, "The target of the symlink is not a valid name.")) from None
             if link is None:
-                if location and not version_headers and (entry := response.headers.get(_SHOWN_ID, NULL)) != NULL:
+                if not location:
+                    return response, []  # The stored target is empty.
+                if (entry := response.headers.get(_SHOWN_ID, NULL)) != NULL:
                     location = with_id("/{}/{}/{}/{}".format(*path), entry)
-                if is_of_other_key:  # The response has the id of the link.
-                    response.header_list = [pair for pair in response.header_list if pair[0].lower() != IMPORTED_ID]
+                # The response has the id of the link.
+                response.header_list = [pair for pair in response.header_list if pair[0].lower() != IMPORTED_ID]
                 limited = [pair for pair in ((OF_LINKS, limits), (reference_authors.OF_LINKS, authors)) if pair[1]]
-                return response, [("Content-Location", location), *version_headers, *limited] if location else []
+                return response, [("Content-Location", location), *limited]
             response.discard()
-            counted += not link.extends_loop
-            if counted > self._loop_max:
+            if hop_count == self._loop_max:
                 break
-            if not link.is_own_version(path):
-                is_of_other_key = True
-                limits = combined(limits, response.headers.get(READS))
-                authors = joined_authors(authors, response.headers.get(AUTHORS))
-                _check_limits(environ, limits, target := Scope(link.account, link.container, link.obj))
-                if not link.etag and (refused := ReferenceAuthors(environ, authors).refusal(target)):
-                    raise _Refused(_text(*refused))
+            limits = combined(limits, response.headers.get(READS))
+            authors = joined_authors(authors, response.headers.get(AUTHORS))
+            _check_limits(environ, limits, target := Scope(link.account, link.container, link.obj))
+            if not link.etag and (refused := ReferenceAuthors(environ, authors).refusal(target)):
+                raise _Refused(_text(*refused))
             next_path = link.path(path.version)
-            version_id = link.version_id(path)
-            if version_id:
-                # The object layer reports the version id of the requested object. For an object that was reached
-                # through another link, the id is reported here.
-                version_headers = version_headers or [
-                    (VERSION_ID, version_id) if location else (VERSION_PATH, quoted(link.obj))
-                ]
-                location = with_id(f"/{path.version}/{path.account}/{path.container}/{path.obj}", version_id)
-            else:
-                location = quoted(next_path)
-            hop = _next_hop(hop, link, path, next_path)
+            location, hop = quoted(next_path), _next_hop(hop, link, next_path)
             response = read_joined(self._app, hop)
             problem = _static_problem(response, link)
             if problem:
@@ -258,7 +237,7 @@ class Symlink:
             raise _Refused(bad_request("A PUT request is required to set a symlink target"))
         response = call(self._app, environ)
         link = SymlinkTarget.of(response.headers, path) if _is_link(response.header_list) else None
-        if link is None or not response.is_success or not _may_redirect(environ, path, link, response):
+        if link is None or not response.is_success or not _may_redirect(environ, link, response):
             start_response(response.status_line, response.header_list)
             return response.body
         response.discard()
@@ -307,9 +286,9 @@ def _pop_etag(environ: Environ) -> str:
     return etag.strip().strip('"')
 
 
-def _may_redirect(environ: Environ, path: ClientPath, link: SymlinkTarget, response: SubResponse) -> bool:
+def _may_redirect(environ: Environ, link: SymlinkTarget, response: SubResponse) -> bool:
     """Returns whether a POST may go on to the target. Clients follow a 307 unasked, and a POST can set an expiry."""
-    if keys.S3_REQUEST in environ or link.is_own_version(path):
+    if keys.S3_REQUEST in environ:
         return True  # No client sees this 307.
     return permits(response.headers.get(DELETES, ""), Scope(link.account, link.container, link.obj))
 
@@ -353,16 +332,12 @@ def _link_headers(response: SubResponse) -> list[tuple[str, str]]:
     return [*found, *((shown.title(), headers[stored]) for stored, shown in SHOWN_HEADERS.items() if stored in headers)]
 
 
-def _next_hop(hop: Environ, link: SymlinkTarget, path: ClientPath, next_path: str) -> Environ:
+def _next_hop(hop: Environ, link: SymlinkTarget, next_path: str) -> Environ:
     """Returns the request for the next hop. A pre-authorization for the link's path does not extend to the target."""
     child = {**hop, "PATH_INFO": wsgi_of(next_path)}
     for key in (keys.AUTHORIZE_OVERRIDE, keys.ACL, keys.PATH, "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"):
         child.pop(key, None)
-    if link.may_be_reserved:
-        child["HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"] = "true"
-    if link.is_own_version(path):
-        child[keys.AUTHORIZE_OVERRIDE] = True
-    elif link.container and link.obj:
+    if link.container and link.obj:
         keep_plain_read(child)  # A version id in the request named a version of the link, not of its target.
     child.setdefault(keys.SOURCE, SOURCE)
     return child

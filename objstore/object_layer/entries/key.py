@@ -13,7 +13,7 @@ from objstore.core.version_names import AFTER_IDS, NULL, VERSION_ID
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import NameState, ObjectStore
-from objstore.object_layer.version_history import PossibleOwner, VersionRow, is_multipart_row
+from objstore.object_layer.version_history import PossibleOwner, is_multipart_row
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import WRITTEN
 
@@ -23,7 +23,7 @@ _FIRST_ROWS = 10
 
 
 class KeyEntries(NamedTuple):
-    """The VersionHistory of the key `path`. An id of None means the null entry."""
+    """The entries of the key `path`, read with the system's permissions. An id of None means the null entry."""
 
     store: BoundStore
     path: ClientPath
@@ -47,7 +47,10 @@ class KeyEntries(NamedTuple):
         return self.store.head(self.name_of(at))
 
     def find(self, at: Timestamp) -> tuple[ClientPath, NameState]:
-        """The position of the null entry is an id for it too. The Swift API lists that once it is not current."""
+        """Returns the name under which the version with an id is stored, and what that name has.
+
+        The position of the null entry is an id for it too. The Swift API lists that once it is not current.
+        """
         found = self.stored(at)
         if not found.is_there and (null := self.null_at(at)) is not None:
             return self.name_of(None), null
@@ -64,21 +67,15 @@ class KeyEntries(NamedTuple):
         query = {OF_VERSIONS: "true", "end_marker": key + RESERVED + AFTER_IDS}
         return in_order(self.store.rows(self.path, key, expected=_FIRST_ROWS * is_brief, more=query))
 
-    def listed(self, *, is_brief: bool = False) -> Iterator[VersionRow]:
-        for entry in self.entries(is_brief=is_brief):
-            at = Timestamp.parse(entry.position)
-            yield VersionRow(at, entry.is_null, entry.is_marker, at)
-
-    def rows_of_versions(self) -> tuple[ClientPath, str]:
-        return self.path._replace(obj=None), f"{self.path.obj}{RESERVED}"
-
     def latest_id(self) -> str:
+        """Returns the id that the Swift API lists for the current version, or else for the newest, or NO_VERSION."""
         headers = self.current().headers
         if SHOWN_ID in headers or headers.get(LATEST_MARKER, NULL) != NULL:
             return headers.get(SHOWN_ID) or headers[LATEST_MARKER]
         return next((entry.position for entry in self.entries(is_brief=True)), NO_VERSION)
 
     def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[PossibleOwner]:
+        """Yields each name that may have a multipart object with an S3 ETag, or with any if that is empty."""
         yield PossibleOwner(self.path)  # The current entry may exist before its row does.
         for entry in self.entries():
             if is_multipart_row(entry.row, etag):

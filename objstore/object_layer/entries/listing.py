@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from itertools import groupby
 
+from objstore.authz.request_parser import keep_operation
 from objstore.core.entries import entry_name
 from objstore.core.entry_bounds import after_entries
 from objstore.core.entry_rows import ListedEntry
@@ -18,7 +19,6 @@ from objstore.core.version_names import NULL, parse_id, with_id
 from objstore.http.wsgi.listing_rows import Row, is_json_listing, rows_of
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
-from objstore.object_access.links import show_current
 from objstore.object_access.listing_rows import VERSION_PARAMETERS, pop_parameters, pop_version_parameters
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import ObjectStore
@@ -31,26 +31,18 @@ _Rank = tuple[str, bool]
 
 def of_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Lists the current objects. For the Swift API, the row of a version has the path with its id."""
+    if not request.has_versions:
+        return store.execute(request)
     container = None if request.is_s3 else "/{}/{}/{}/".format(*request.path[:3])
     marks = (RESTORED_PARAMETER.encode(), b"symlink_etag") if request.is_s3 else (VERSION_ID_KEY.encode(),)
-    show = partial(_show_current, container)
+    show = partial(show_current, container)
     return store.execute_listing(request, marks, show)
 
 
-def of_both_formats(store: ObjectStore, request: ObjectRequest) -> SubResponse:
-    """Lists the current objects of a bucket whose rows are links or entries, as those with kept keys are."""
-    version, account, container, _ = request.path
-
-    def show(row: Row) -> None:
-        show_current(row, version, account or "", container or "", has_own_time=request.is_s3)
-        _show_current(None if request.is_s3 else f"/{version}/{account}/{container}/", row)
-
-    return store.execute_listing(request, b"name", show)
-
-
-def _show_current(container: str | None, row: Row) -> None:
+def show_current(container: str | None, row: Row) -> None:
+    """Rewrites the row of a current object. `container` is the path of its bucket for the Swift API, and None for S3."""
     pop_parameters(row, VERSION_PARAMETERS)
-    if VERSION_ID_KEY in row and "symlink_etag" in row:  # As in Swift's format, a static link has its target's ETag.
+    if VERSION_ID_KEY in row and "symlink_etag" in row:  # A static link has its target's ETag.
         row["hash"] = joined(row.pop("symlink_etag"), split(row["hash"])[1])
     if container is not None and (version_id := row.pop(VERSION_ID_KEY, None)) is not None:
         row.pop("symlink_bytes", None)
@@ -65,6 +57,8 @@ def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     at, reverse, limit = parse_id(version_marker or NULL), is_true(given.get("reverse")), given.get("limit", "")
     if version_marker and not marker:
         raise BadRequest("version_marker needs a marker")
+    if not request.has_versions:
+        return _as_null_versions(store, request, given)
     heads = _heads(bound, request.path, marker) if version_marker else []
     null = next((each for each in heads if each.is_null), None)
     is_whole_key = version_marker == NULL and not request.is_s3 and not _is_listed_as_null(null, heads)
@@ -95,6 +89,20 @@ def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     is_selected = marker.startswith(given.get("prefix", "")) and not _folder_of(given, marker)
     shown = page.rows(rows, marker if version_marker and is_selected else "")
     return request.respond_with_rows(response, shown[:count])
+
+
+def _as_null_versions(store: ObjectStore, request: ObjectRequest, query: Mapping[str, str]) -> SubResponse:
+    """Lists the objects of a bucket that has never had versioning."""
+    keep_operation(request.environ)  # The listing of the objects has no `versions` parameter.
+    response = store.execute(request.listing(query))
+    if not is_json_listing(response):
+        return response
+    rows = rows_of(response)
+    for row in rows:
+        if "subdir" not in row:
+            pop_version_parameters(row)
+            row |= {"version_id": NULL, "is_latest": True}
+    return request.respond_with_rows(response, rows)
 
 
 def _is_listed_as_null(null: ListedEntry | None, heads: list[ListedEntry]) -> bool:

@@ -1,6 +1,6 @@
 """Restores a version by adding it again as the latest entry (../restores.py).
 
-The Swift API's plain PUT ?version-id adds nothing if the version is the latest entry already, as in Swift's format.
+The Swift API's plain PUT ?version-id adds nothing if the version is the latest entry already.
 """
 
 from contextlib import closing
@@ -110,7 +110,7 @@ def _add(
                 if not sharing.announce(key, holder, at):
                     holder = at = None
             body = parts.manifest(response) if parts else response
-            content = RestoredVersion(body, source, holder, terms, is_of_client=True)
+            content = RestoredVersion(body, source, holder, terms)
             result = store.write(key.path, content, terms=WriteTerms(entry=EntryTerms(id=at, is_version=True)))
         if isinstance(result, Applied):
             return _confirmed(key, request, name, result.response, uses_parts=UPLOAD_ID in headers and parts is None)

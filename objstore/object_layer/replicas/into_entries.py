@@ -1,4 +1,4 @@
-"""The merge into a bucket in the native format. It writes one entry, and the current one follows from that.
+"""The merge into a bucket with versions. It writes one entry, and the current one follows from that.
 
 The null entry is a register like an unversioned object. Another cluster may know it by its time as an id, so both names
 mean the same version. The null entry gets that id here too if the other cluster sends the version under it, or if a
@@ -33,7 +33,7 @@ _log = logging.getLogger("objstore.uploads")
 
 
 class EntryMerge:
-    """The VersionMerge of the native format."""
+    """The merge of one version into the entries of its key."""
 
     def __init__(self, steps: MergeSteps) -> None:
         self._steps, self._version, self._store = steps, steps.version, steps.store
@@ -43,6 +43,7 @@ class EntryMerge:
     # Versions
 
     def add(self, *, is_null: bool) -> None:
+        """Merges an object or a delete marker. Without `is_null`, a new version gets its time as its id."""
         steps, version, time = self._steps, self._version, self._version.time
         null, name = steps.head(self._null), self._key.name_of(time)
         if null_time_of(null) == time:
@@ -88,7 +89,7 @@ class EntryMerge:
         order = Replicating(version.time, found.changed, keeps_position=is_null)
         if is_null and (found.is_there or not order.keeps_time(self._store.clock, is_deletion=False)):
             terms = terms._replace(condition=steps.unchanged(name, found))
-        content: WriteContent = ClientUpload.of(steps.request)
+        content: WriteContent = ClientUpload(steps.request.path)
         if version.kind is VersionKind.MARKER:
             # The row of a null marker may be the first by which a database learns of entries.
             content, terms = DeleteMarker(), terms._replace(headers={HIDDEN: "true"} if is_null else {})
@@ -144,6 +145,7 @@ class EntryMerge:
     # Permanent deletions
 
     def remove(self, at: Timestamp) -> None:
+        """Merges the permanent deletion of the version with this id, or of the null version with this time."""
         steps, name = self._steps, self._key.name_of(at)
         # The id gets no tombstone while the null entry is protected, because that would travel to other clusters.
         self._remove_null_at(at)
@@ -157,6 +159,7 @@ class EntryMerge:
             self._delete_null(null, at)
 
     def remove_null(self) -> None:
+        """Merges the permanent deletion of all null versions up to the time of the removal."""
         steps, time, null = self._steps, self._version.time, self._steps.head(self._null)
         if (written := null_time_of(null)) is not None:
             if written <= time:

@@ -7,7 +7,7 @@ The result does not depend on the order of the merges, and a merge that changes 
     a later write of the null id    ends; without versioning, every object has that id
     the same content                merges the attributes (attributes.py)
     other content with that time    keeps the greater one
-    nothing                         stores the version (into_entries.py, into_links.py)
+    nothing                         stores the version (into_entries.py)
 
 A merge that fails is repeated by its sender, and then completes the steps that are missing.
 """
@@ -41,9 +41,9 @@ from objstore.object_access.errors import OperationRefused
 from objstore.object_access.order import Replicating
 from objstore.object_access.request import ObjectRequest, is_enabled
 from objstore.object_access.terms import WriteTerms
-from objstore.object_layer.formats import format_of
 from objstore.object_layer.replicas.headers import described
-from objstore.object_layer.replicas.steps import BucketRules, MergeOutcome, MergeSteps, VersionMerge
+from objstore.object_layer.replicas.into_entries import EntryMerge
+from objstore.object_layer.replicas.steps import BucketRules, MergeOutcome, MergeSteps
 from objstore.object_layer.replicas.terms import SenderTerms
 
 MERGED = "x-backend-objstore-merged"
@@ -96,7 +96,7 @@ class ReplicaMerge:
             return request.respond(Response(HTTPStatus.OK, {MERGED: MergeOutcome.PRESENT.value}))
         self._check()
         if request.has_versions:
-            self._merge_version(format_of(request.info).merge(self._steps))
+            self._merge_version()
         else:
             self._merge_unversioned()
         return request.respond(Response(HTTPStatus.OK, {MERGED: self._steps.outcome.value}))
@@ -112,8 +112,8 @@ class ReplicaMerge:
         if (version.retention.value is not None or version.hold.value == ON) and not info.has_object_lock:
             raise LockRefused("InvalidRequest", "The version is locked. Enable object lock in the target bucket.")
 
-    def _merge_version(self, merge: VersionMerge) -> None:
-        version = self._version
+    def _merge_version(self) -> None:
+        version, merge = self._version, EntryMerge(self._steps)
         if version.kind is not VersionKind.REMOVAL:
             # A bucket with versioning keeps every state of an unversioned source.
             merge.add(is_null=version.id == NULL and (version.is_versioned or not is_enabled(self._request.info)))
@@ -123,7 +123,7 @@ class ReplicaMerge:
             merge.remove(Timestamp.parse(version.id))
 
     def _merge_unversioned(self) -> None:
-        steps, version, name, info = self._steps, self._version, self._request.path, self._request.info
+        steps, version, name = self._steps, self._version, self._request.path
         found = steps.head(name)
         if not (found.is_there or is_void(found.changed)) and deletion_time(found.changed) >= version.time:
             return
@@ -135,7 +135,7 @@ class ReplicaMerge:
         elif steps.has_content(found):
             steps.merge_attributes(name, found)
         elif steps.wants_body(steps.state(name, found)):
-            # The object becomes the null entry if the bucket gets versioning in the native format.
-            if found.changed.ticks > version.time.ticks and self._store.keeps_entries(info.policy_index):
+            # The object becomes the null entry if the bucket gets versioning.
+            if found.changed.ticks > version.time.ticks:
                 order = replace(order, keeps_position=True)
             steps.add(name, lambda: steps.write(name, UnchangedUpload(), order, terms))

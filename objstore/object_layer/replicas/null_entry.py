@@ -1,19 +1,16 @@
 """Interprets what a read of a key's null entry has found. The module does no I/O.
 
-After a conversion from Swift's format, the name may still have a link or its tombstone. Neither is a null version or
-the deletion of one.
+After the upgrade, the name may have the tombstone of a link, which is not the deletion of a null version.
 """
 
-from objstore.core.http.headers import is_true
 from objstore.core.replicas import deletion_time, is_own_deletion
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.core.version_names import VERSION_LINK
 from objstore.object_access.store import NameState, written_time
 
 
 def null_time_of(found: NameState) -> Timestamp | None:
     """Returns the original time of the null version, or None if there is none."""
-    return written_time(found.headers) if found.is_there and not is_true(found.headers.get(VERSION_LINK)) else None
+    return written_time(found.headers) if found.is_there else None
 
 
 def null_deletion_of(found: NameState) -> Timestamp:

@@ -1,10 +1,10 @@
 """A bucket of this cluster as the Source of a copy.
 
 It reads by quorum through the object store, so it causes no events and follows no symlinks. Each call looks the
-bucket up again, so it reads a key in the format that it has then.
+bucket up again, so it uses the settings that the bucket has then.
 """
 
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 
 from objstore.copying.stores import SourceUnavailable
@@ -18,13 +18,13 @@ from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.request import ObjectRequest, as_call
 from objstore.object_access.store import ObjectStore
-from objstore.object_layer.formats import format_of
-from objstore.object_layer.replicas.stored_reader import StoredReader, VersionFinder
+from objstore.object_layer.entries.requests import mark_hidden
+from objstore.object_layer.replicas.from_entries import VersionFinder
+from objstore.object_layer.replicas.stored_reader import StoredReader
 from objstore.object_layer.service import ObjectService
 
 SOURCE_FILTERS = ("versioned_writes", "symlink")
 """The filters that the pipeline of a LocalSource needs, besides those that decrypt."""
-_FORMAT_ATTEMPTS = 3
 
 
 class LocalSource:
@@ -36,31 +36,21 @@ class LocalSource:
         self._with_bodies = with_bodies
 
     def versions(self, key: str) -> list[ObjectVersion]:
-        return self._found(key, lambda finder: finder.all(), with_bodies=False)
+        with self._reader(key, with_bodies=False) as reader:
+            return VersionFinder(reader).all()
 
     def version(self, key: str, version_id: str) -> ObjectVersion | None:
-        def find(finder: VersionFinder) -> ObjectVersion | None:
-            at = parse_id(version_id)
+        with self._reader(key, with_bodies=self._with_bodies) as reader:
+            finder, at = VersionFinder(reader), parse_id(version_id)
             if at == NULL_DELETION:
                 return finder.null_removal()
             return finder.null() if at is None else finder.committed(at)
 
-        return self._found(key, find, with_bodies=self._with_bodies)
-
     def mark_hidden(self, key: str, expired_before_s: float) -> None:
         """Gives a key whose latest version is hidden a delete marker, which unlike that attribute is replicated."""
         with self._reader(key, with_bodies=False) as reader:
-            format_of(reader.request.info).mark_hidden(reader.store, reader.request.path, expired_before_s)
-
-    def _found[Found](self, key: str, find: Callable[[VersionFinder], Found], *, with_bodies: bool) -> Found:
-        """Calls find() in the key's current format, and again if a conversion has reached the key meanwhile."""
-        for _ in range(_FORMAT_ATTEMPTS):
-            with self._reader(key, with_bodies=with_bodies) as reader:
-                began = format_of(reader.request.info)
-                found, info = find(began.finder(reader)), reader.store.info(reader.request.path)
-                if format_of(info) is began and not (info.conversion and info.conversion.holds(key)):
-                    return found
-        raise SourceUnavailable("the key is being converted to another format")
+            if reader.request.has_versions:
+                mark_hidden(reader.store, reader.request.path, expired_before_s)
 
     @contextmanager
     def open(self, version: ObjectVersion, span: range | None = None) -> Iterator[Iterable[bytes]]:
@@ -90,7 +80,7 @@ class LocalSource:
             return request.respond(Response(HTTPStatus.NO_CONTENT))
 
         def admit_key(objects: ObjectService, request: ObjectRequest) -> SubResponse:
-            return objects.in_format(admit, request._replace(path=request.path._replace(obj=key)))
+            return objects.for_key(admit, request._replace(path=request.path._replace(obj=key)))
 
         try:
             self._client.request("HEAD", self._path, facts=as_call(admit_key)).discard()

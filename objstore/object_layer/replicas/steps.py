@@ -1,4 +1,4 @@
-"""The steps of a merge that are the same in every format: admitting an effect, and writing or deleting one name."""
+"""The steps of a merge: admitting an effect, and writing or deleting one name."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -24,7 +24,7 @@ from objstore.core.object_lock import (
 )
 from objstore.core.replicas import REPLICA, SENDER, is_converted, is_void
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, NULL_MARK, NULL_WRITTEN
+from objstore.core.version_names import NULL, NULL_WRITTEN
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
@@ -50,19 +50,6 @@ class MergeOutcome(Enum):
     PRESENT = "present"
     MISSING = "missing"
     """The bucket needs the object, and the request has no body."""
-
-
-class VersionMerge(Protocol):
-    """The part of a merge that depends on the bucket's format of versions."""
-
-    def add(self, *, is_null: bool) -> None:
-        """Merges an object or a delete marker. Without `is_null`, a new version gets its time as its id."""
-
-    def remove(self, at: Timestamp) -> None:
-        """Merges the permanent deletion of the version with this id, or of the null version with this time."""
-
-    def remove_null(self) -> None:
-        """Merges the permanent deletion of all null versions up to the time of the removal."""
 
 
 class BucketRules(Protocol):
@@ -108,7 +95,7 @@ class MergeSteps:
         )
 
     def state(self, name: ClientPath, found: NameState) -> VersionState | None:
-        is_null = stored_name(name.obj or "") == self.request.path.obj or NULL_MARK in found.headers
+        is_null = stored_name(name.obj or "") == self.request.path.obj
         return stored_state(_replicated_headers(name, found), is_null=is_null) if found.is_there else None
 
     def unchanged(self, name: ClientPath, found: NameState) -> Check:
@@ -189,9 +176,10 @@ class MergeSteps:
     def _keeps_imported_id(self) -> bool:
         """A sender chooses the times of its versions, so it could otherwise take the id from an existing one."""
         version, key, info = self.version, self.request.path, self.request.info
-        if not version.imported_id or version.id == NULL or not imported_ids.may_keep(self.store, key, info):
+        if not version.imported_id or version.id == NULL:
             return False
-        holder = imported_ids.find(self.store, key, info, version.imported_id)
+        imported_ids.flag_bucket(self.store, key, info)
+        holder = imported_ids.find(self.store, key, version.imported_id)
         if holder is None or holder.at == version.time:
             return True
         # The import copies a version again, with a later time, before it deletes the first copy.
@@ -255,24 +243,20 @@ class MergeSteps:
 
     # Attributes
 
-    def merge_attributes(self, name: ClientPath, found: NameState, *, may_lock: bool = True) -> bool:
-        """Returns False, and changes nothing, if the lock has to change and `may_lock` forbids that."""
+    def merge_attributes(self, name: ClientPath, found: NameState) -> None:
         version = self.version
         own = described(version.key, version.id, _replicated_headers(name, found))
         if content_rank(own) != content_rank(version) or own.kind is not VersionKind.OBJECT:
-            return True
+            return
         now = partial(self.store.replica_time, name)
         wanted = merged(own, version, lambda each: each.objection(now, bypasses=self._may_bypass()) is not None)
         if wanted == own and own.last_change.ticks <= found.changed.ticks:
-            return True
+            return
         self.admit(VersionEffect.CHANGE, state_of(wanted), self.state(name, found))
-        if not may_lock and (wanted.retention.value, wanted.hold.value) != (own.retention.value, own.hold.value):
-            return False
         is_rewritten = (wanted.headers, wanted.metadata, wanted.native) != (own.headers, own.metadata, own.native)
         if is_rewritten and (why := lock_of(found.headers).objection(now)) is not None:
             raise LockRefused("AccessDenied", f"The metadata cannot be changed. {why}")
         self._post(name, found, own, wanted)
-        return True
 
     def _post(self, name: ClientPath, found: NameState, own: ObjectVersion, wanted: ObjectVersion) -> None:
         stamp = Timestamp(max(wanted.last_change.ticks, found.changed.ticks + 1))
@@ -307,12 +291,12 @@ def is_recorded(found: NameState) -> bool:
 
 
 def is_used(found: NameState) -> bool:
-    """Returns whether a name has a version or its deletion. A conversion may have given the version another name."""
+    """Returns whether a name has a version or its deletion. The upgrade may have given the version another name."""
     return is_recorded(found) and not is_converted(found.changed)
 
 
 def _has_own_expiry(name: ClientPath) -> bool:
-    """Returns whether a name is an entry with an id. Its expiry time is not replicated, like that of a link."""
+    """Returns whether a name is an entry with an id. Its expiry time is not replicated."""
     return entry_id(name.obj or "") is not None
 
 

@@ -8,7 +8,7 @@ import json
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
-from typing import Any, Protocol
+from typing import Any
 
 from objstore.copying.stores import SourceUnavailable
 from objstore.copying.version import ObjectVersion, VersionKind, VersionPart
@@ -137,19 +137,3 @@ class StoredReader:
     def _at(self, place: str) -> ClientPath:
         container, _, obj = place.partition("/")
         return self._key._replace(container=container, obj=obj)
-
-
-class VersionFinder(Protocol):
-    """Finds the versions of one key in one format."""
-
-    def all(self) -> list[ObjectVersion]:
-        """Returns the objects and delete markers, from the oldest."""
-
-    def null(self) -> ObjectVersion | None:
-        """Returns the unversioned object or the null version, or else the evidence of its deletion."""
-
-    def null_removal(self) -> ObjectVersion | None:
-        """Returns the last removal of a null version."""
-
-    def committed(self, at: Timestamp) -> ObjectVersion | None:
-        """Returns the version with an id, or its removal."""

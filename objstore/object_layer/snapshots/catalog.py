@@ -1,12 +1,12 @@
 """Changes of a bucket's catalog of snapshots.
 
 The catalog is one object, which only conditional writes change. Each revision is then published: it is copied to the
-metadata of the bucket and of its versions container, where every write finds it in the cached info. A copy has the
-timestamp that the revision states, so a late one cannot replace a newer one.
+metadata of the bucket, where every write finds it in the cached info. A copy has the timestamp that the revision
+states, so a late one cannot replace a newer one.
 
 A snapshot is added, published, and only then marked as ready. A change of metadata ends after the leases of all proxies
-have expired, so every write that begins after that pins its key. In a bucket with entries, the rows are
-sealed between these steps, so that no earlier write can join the snapshot later.
+have expired, so every write that begins after that pins its key. The rows are sealed between these steps, so that no
+earlier write can join the snapshot later.
 """
 
 import random
@@ -27,13 +27,13 @@ from objstore.core.snapshots import (
     snapshots_container,
 )
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
 from objstore.object_access.contents import EmptyRecord
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.kept_keys import OF_BUCKET, hidden_of
 from objstore.object_access.pins import OF_OBJECT, has_lost, if_pins_are, stored_catalog
 from objstore.object_access.protection_check import protecting
 from objstore.object_access.request import is_enabled
@@ -60,7 +60,6 @@ class BucketSnapshots:
     def __init__(self, store: BoundStore, bucket: ClientPath) -> None:
         self._store = store
         self._bucket = bucket = bucket._replace(obj=None)
-        self._published = bucket, bucket._replace(container=versions_container(bucket.container or ""))
         self._hidden = bucket._replace(container=snapshots_container(bucket.container or ""))
         self._name = self._hidden._replace(obj=CATALOG_NAME)
 
@@ -86,21 +85,18 @@ class BucketSnapshots:
         with nullcontext() if schedule is None else self._prepared():
             self._publish(self._change(lambda catalog: catalog._replace(schedule=schedule)))
 
-    def publish_again(self) -> None:
-        """Gives a new versions container the catalog. That needs a revision that is later than the container."""
-        self._publish(self._change(lambda same: same, always=True))
-
     def maintain(self, now_s: int) -> SnapshotCatalog:
         """Follows the schedule, and completes interrupted changes. Several nodes may do so at the same time."""
         if self._is_deleted():
             return self._change(lambda catalog: SnapshotCatalog(*catalog[:2]))
+        self._require_converted()
         try:
             self._finish(self._change(lambda catalog: catalog.adding_due(now_s)))
         finally:  # At the limit, this makes room for the next attempt.
             catalog = self._change(lambda catalog: catalog.without_outdated(now_s))
             if not self._is_published(catalog):
                 self._publish(catalog)
-        if catalog.latest_seal or (catalog.attempt and self._store.info(self._bucket).has_entries):
+        if catalog.latest_seal or catalog.attempt:
             if not self._store.spread_seals(self._bucket, catalog.latest_seal):
                 raise StoreUnavailable("Too few replicas of the bucket's databases can list its snapshots.")
         return catalog
@@ -127,14 +123,19 @@ class BucketSnapshots:
             return False
         if (found := self._store.container_proof(self._bucket).existence) is not Existence.DELETED:
             raise StoreUnavailable(f"The bucket is missing, but not known to be deleted: {found.value}.")
-        # In Swift's format, a bucket whose keys all have delete markers has no rows that could refute a false deletion.
-        if (versions := self._store.info(self._published[1])).entry_count or versions.lacks_rows:
+        # A kept key with a delete marker has no row in the bucket that could refute a false deletion.
+        if (versions := self._store.info(hidden_of(self._bucket))).entry_count or versions.lacks_rows:
             raise StoreUnavailable("The bucket seems to be deleted, but it still has versions.")
         return True
+
+    def _require_converted(self) -> None:
+        if self._store.info(self._bucket).has_links:
+            raise StoreUnavailable(OF_BUCKET)
 
     @contextmanager
     def _prepared(self) -> Iterator[None]:
         """Checks that the bucket can have snapshots, and creates the hidden container. Raises LockRefused too."""
+        self._require_converted()
         info = self._store.info(self._bucket)
         if not is_enabled(info):
             raise SnapshotRefused("InvalidBucketState", "Snapshots need versioning. Enable versioning first.")
@@ -151,10 +152,7 @@ class BucketSnapshots:
         if all(each.is_ready for each in catalog.snapshots):
             return catalog
         self._publish(catalog)
-        if self._store.info(self._bucket).may_have_entries:
-            ready = self._sealed(catalog.revision)
-        else:
-            ready = self._change(lambda later: later.ready_until(catalog.revision))
+        ready = self._sealed(catalog.revision)
         self._publish(ready)
         return ready
 
@@ -179,7 +177,7 @@ class BucketSnapshots:
             if (new := change(old)) == old and not always:
                 return old
             # A container's deletion has cleared its metadata with a timestamp before its latest PUT.
-            created = [container_info.put_at(self._send("HEAD", each).headers).ticks for each in self._published]
+            created = [container_info.put_at(self._send("HEAD", each).headers).ticks for each in self._guarded()]
             new = new._replace(revision=old.revision + 1, stamp_ticks=max(old.stamp_ticks, *created) + 1)
             headers = {OF_OBJECT + name: value for name, value in new.pieces().items()}
             result = self._store.write(self._name, EmptyRecord(headers), terms=self._if_it_is(old))
@@ -201,7 +199,7 @@ class BucketSnapshots:
         for _ in range(2 if catalog.revision else 0):
             headers = {_OF_CONTAINER + name: value for name, value in catalog.pieces().items()}
             headers["x-timestamp"] = Timestamp(catalog.stamp_ticks).internal
-            bounded_map(2, partial(self._send, "POST", headers=headers), self._published)
+            bounded_map(2, partial(self._send, "POST", headers=headers), self._guarded())
             if self._is_published(catalog):
                 return
             # A failed deletion of the bucket has restored the old metadata with a later timestamp.
@@ -209,8 +207,14 @@ class BucketSnapshots:
         if catalog.revision:
             raise StoreUnavailable(_FAILED)
 
+    def _guarded(self) -> list[ClientPath]:
+        """Returns the containers whose metadata has the catalog, because they store versions of the bucket."""
+        return (
+            [self._bucket, hidden_of(self._bucket)] if self._store.info(self._bucket).has_kept_keys else [self._bucket]
+        )
+
     def _is_published(self, catalog: SnapshotCatalog) -> bool:
-        infos = [self._store.info(each) for each in self._published]
+        infos = [self._store.info(each) for each in self._guarded()]
         return all(catalog_of(each.sysmeta).revision >= catalog.revision for each in infos if each.exists)
 
     def _send(self, method: str, container: ClientPath, headers: dict[str, str] | None = None) -> SubResponse:

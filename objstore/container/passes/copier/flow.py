@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from objstore.client.errors import ClientError
 from objstore.container.passes.copier.nominations import nominations_of
-from objstore.container.passes.copier.sender import POSTPONED, UNFINISHED, UNSEEN, CopierContext, FlowSender
+from objstore.container.passes.copier.sender import POSTPONED, UNSEEN, CopierContext, FlowSender
 from objstore.copying.stores import ChangeResult, Outcome
 from objstore.core.bucket_replication.progress import BacklogEntry, LaneProgress, Nomination, ReplicationFlow
 from objstore.core.bucket_replication.rules import ReplicationRules
@@ -40,7 +40,6 @@ QUIET_ATTEMPTS = 3
 """A change that is unavailable counts as failed from this attempt on."""
 UNSEEN_ATTEMPTS = 10
 """A row whose change never appears belongs to a write that was not acknowledged. These attempts take four minutes."""
-_UNFINISHED_RETRY_S = 2.0
 _BACKLOG_PAGE = 256
 _SHARED_BACKLOG_S = 2.0
 OUTAGES = (ClientError, DomainError, ListingFailed)
@@ -245,13 +244,12 @@ class FlowCopier:
         while due:
             count = self._batch_length(due)
             some, due = due[:count], due[count:]
-            point_s = self.progress.point_s if self.progress else None
             left = self.sender.send(rules, [each.nomination for each in some])
-            failed = [self._after(each, left[each.nomination], point_s) for each in some if each.nomination in left]
+            failed = [self._after(each, left[each.nomination]) for each in some if each.nomination in left]
             kept = {each.nomination: each for entry in failed for each in _continued(entry)}
             self._state.change_backlog(self.flow, kept.values(), [each for each in some if each.nomination not in kept])
             remaining += kept.values()
-            if len(left) < len(some) or UNFINISHED in left.values():
+            if len(left) < len(some):
                 self.changed_s = self._clock.monotonic()
         return remaining
 
@@ -260,13 +258,10 @@ class FlowCopier:
         large = [index for index, each in enumerate(entries) if each.nomination.size_bytes > LARGE_BYTES]
         return next(iter(large[2 * self.context.settings.concurrency :]), len(entries))
 
-    def _after(self, entry: BacklogEntry, result: ChangeResult, point_s: float | None) -> BacklogEntry:
-        """Returns an entry after an attempt with this result, which began later than `point_s`."""
+    def _after(self, entry: BacklogEntry, result: ChangeResult) -> BacklogEntry:
+        """Returns an entry after an attempt with this result."""
         if result == POSTPONED:
             return entry
-        if result == UNFINISHED:  # Its proxy may have crashed. The recovery point concerns only acknowledged writes.
-            due_s = self._clock.now().seconds + _UNFINISHED_RETRY_S
-            return replace(entry, point_s=point_s or entry.point_s, due_s=due_s)
         attempts = entry.attempts + 1
         has_failed = result != UNSEEN and (result.outcome is Outcome.REFUSED or attempts >= QUIET_ATTEMPTS)
         reason = (result.reason[:300] or result.outcome.value) if has_failed else ""

@@ -28,8 +28,8 @@ from objstore.wire.row_feed import FeedRow
 def nominations_of(rows: Iterable[FeedRow], rules: ReplicationRules, *, has_versions: bool) -> Iterator[Nomination]:
     """Yields the nominations of the rows that a rule may want. Only a site gets what lifecycle rules have done.
 
-    The names of both formats count, whichever the bucket has. The tombstone that a conversion leaves under an old name
-    is no deletion, and neither is a void one, so their versions are only read.
+    The rows from before the upgrade count too, because they may be unsent. The tombstone that it leaves under an old
+    name is no deletion, and neither is a void one, so their versions are only read.
     """
     is_site = is_for_site(rules)
     for row in rows:
@@ -76,7 +76,7 @@ def wanted_form(
     if version.is_withdrawn:
         return version  # The destination may have received it before its write was refused.
     if version.is_expired and not is_for_site(rules):
-        return None  # Its own row is never nominated, but the tombstone of a conversion leads to it.
+        return None  # Its own row is never nominated, but the tombstone of its old form leads to it.
     if version.kind is VersionKind.OBJECT:
         kind = ChangeKind.METADATA if version.is_modified else ChangeKind.VERSION
     elif version.kind is VersionKind.MARKER and version.is_versioned:
@@ -102,7 +102,7 @@ def wanted_form(
 def _change_time_s(version: ObjectVersion, nomination: Nomination) -> float:
     """Returns the time that is compared with the age of a rule. Infinity means that the rule has seen the change."""
     if not nomination.is_new:
-        # The row of a move or a conversion may have replaced that of a change.
+        # The row of a move or of the upgrade may have replaced that of a change.
         return (version.last_change if nomination.changed else version.time).seconds
     if nomination.changed and not version.is_replica:
         written, changed = Timestamp.parse(nomination.written), Timestamp.parse(nomination.changed)

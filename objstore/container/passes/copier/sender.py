@@ -22,7 +22,6 @@ from objstore.copying.stores import (
     Source,
     SourceUnavailable,
     Target,
-    WriteUnfinished,
 )
 from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.progress import Nomination, ReplicationFlow
@@ -46,7 +45,6 @@ from objstore.wire.row_feed import LARGE_BYTES, lane_of
 
 BATCH_KEYS = 64
 UNSEEN = ChangeResult(Outcome.UNAVAILABLE, "the object's replicas do not have the change of its row")
-UNFINISHED = ChangeResult(Outcome.UNAVAILABLE, "the write of the version has not ended yet")
 POSTPONED = ChangeResult(Outcome.UNAVAILABLE, "")
 """The key belongs to another node, or is being sent at present."""
 _UNEXPECTED = ChangeResult(Outcome.REFUSED, "an unexpected error has occurred; see the log of container-copier")
@@ -130,9 +128,9 @@ class FlowSender:
         return {nomination: result for some in results for nomination, result in some.items() if not result.is_done}
 
     def is_wanted(self, rules: ReplicationRules, nomination: Nomination) -> bool:
-        """Reads a version, and returns whether send() would send it. An unfinished write is left to its row."""
+        """Reads a version, and returns whether send() would send it."""
         source = LocalSource(self._context.client, self._flow.account, self._flow.bucket)
-        return self._read(source, rules, nomination) not in (PRESENT, UNFINISHED)
+        return self._read(source, rules, nomination) != PRESENT
 
     def mark_hidden(self, key: str) -> None:
         """Makes a deletion without a marker reach the destination. An expiry since the flow began stays here."""
@@ -198,8 +196,6 @@ class FlowSender:
                     version = deletion_of(nomination, has_versions=bucket.has_versions)
                 else:
                     return UNSEEN
-        except WriteUnfinished:
-            return UNFINISHED
         except (SourceUnavailable, ReplicationUnavailable) as error:
             return ChangeResult(Outcome.UNAVAILABLE, str(error))
         except Exception:  # The job boundary: one object that cannot be interpreted must not hold up the others.
@@ -214,12 +210,12 @@ class FlowSender:
         )
 
     def _last_change(self, nomination: Nomination) -> Timestamp:
-        """Returns the timestamp of the version's last write or deletion in its key's current format, or ZERO."""
+        """Returns the timestamp of the version's last write or deletion, or ZERO."""
         environ, flow = self._context.environ, self._flow
-        has_entries = environ[INFO].container(environ, flow.account, flow.bucket).for_key(nomination.key).has_entries
-        container, name = nomination.stored_in(flow.bucket, has_entries=has_entries)
-        name = null_name(name) if has_entries and name == nomination.key else name
-        found = environ[INFO].stored_object(environ, flow.account, container, name)
+        name = nomination.row_name
+        if name == nomination.key and environ[INFO].container(environ, flow.account, flow.bucket).has_versions:
+            name = null_name(name)
+        found = environ[INFO].stored_object(environ, flow.account, flow.bucket, name)
         if not is_success(found.status) and found.status != HTTPStatus.NOT_FOUND:
             raise SourceUnavailable(f"too few object servers have responded (status {found.status})")
         changed = timestamp_in(found.headers, CHANGED)

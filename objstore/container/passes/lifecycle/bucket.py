@@ -28,7 +28,6 @@ class LifecycleBucket:
     partition: Its partition in the container ring.
     has_versions: Whether versioning is enabled or suspended.
     is_versioning_enabled: Whether an expired object is kept as a version.
-    has_entries: Whether the versions have the native format.
     """
 
     account: str
@@ -38,7 +37,6 @@ class LifecycleBucket:
     has_versions: bool
     is_versioning_enabled: bool
     trash: Trash | None
-    has_entries: bool
 
     @property
     def path(self) -> str:
@@ -71,11 +69,11 @@ class BucketReader:
             return None
         if info.has_legacy_versions:
             raise RulesNotApplied("the container has X-Versions-Location or X-History-Location; remove that header")
-        if info.conversion is not None:
-            raise RulesNotApplied("its versions are being converted; complete that with `objstore bucket convert`")
+        if info.has_links:
+            raise RulesNotApplied("its versions have the format of an earlier release; run `objstore upgrade`")
         self._confirm(quoted(f"/{partition}/{account}/{name}"), partition, stored)
         has_versions, is_enabled = info.has_versions, is_true(info.sysmeta.get("versions-enabled"))
-        return LifecycleBucket(account, name, partition, rules, has_versions, is_enabled, trash, info.has_entries)
+        return LifecycleBucket(account, name, partition, rules, has_versions, is_enabled, trash)
 
     def _confirm(self, path: str, partition: int, stored: tuple[LifecycleRules, Trash | None]) -> None:
         """Raises RulesNotApplied unless a majority of the primaries has these rules.

@@ -1,12 +1,12 @@
-"""What the condition of a removal reads about its candidate. links.py and entries.py implement it for their formats."""
+"""What the condition of a removal reads about its candidate. entries.py has the checks for a version."""
 
 from collections.abc import Mapping
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from objstore.container.passes.lifecycle.bucket import LifecycleBucket, RulesNotApplied
+from objstore.core.entries import null_position
 from objstore.core.info import ObjectInfo
-from objstore.core.lifecycle.plan import ListedVersion
-from objstore.core.lifecycle.rules import LifecycleRule
+from objstore.core.lifecycle.plan import DueRemoval, ListedVersion
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import is_deleted
 from objstore.db.merge import split_bytes
@@ -15,7 +15,7 @@ from objstore.http.wsgi.environ import EVIDENCE, INFO, Environ, EvidenceService,
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_update import listing_values
-from objstore.wire.object_read import CHANGED
+from objstore.wire.object_read import CHANGED, WRITTEN
 
 CHANGED_SINCE, OTHER_TAGS, PROTECTED, UNREPLICATED = "changed", "other_tags", "protected", "unreplicated"
 """The counters of the candidates that were kept."""
@@ -79,20 +79,11 @@ def check_kind(version: ListedVersion, headers: Headers) -> None:
         raise CandidateKept
 
 
-class StoredCandidate(Protocol):
-    """The candidate of one DueRemoval. The methods raise CandidateKept, RulesNotApplied or ListingFailed."""
-
-    def read(self) -> tuple[Headers, Headers]:
-        """Returns the headers under the key itself and the candidate's, if both are as they were listed.
-
-        The first are empty if the key has no object there, or if that does not affect the decision.
-        """
-
-    def check_noncurrent(self, entry: Headers, rule: LifecycleRule) -> None:
-        """Requires that the newer versions that make the candidate due still exist. `entry` is from read()."""
-
-    def check_lone(self) -> None:
-        """Requires that the candidate is the key's only version."""
-
-    def location(self, version_id: str) -> tuple[str, str]:
-        """Returns the container and the name under which a version of the key is stored."""
+def read_plain(stored: StoredBucket, due: DueRemoval) -> Headers:
+    """Returns the headers of an object if it is as it was listed. Raises CandidateKept or RulesNotApplied."""
+    headers = stored.read(stored.bucket.name, due.key)
+    # A row that Swift or an earlier release has stored has only the time of the last POST.
+    times = null_position(timestamp_in(headers, WRITTEN)).ticks, timestamp_in(headers, CHANGED).ticks
+    if not headers or due.current is None or due.current.changed not in times:
+        raise CandidateKept
+    return headers

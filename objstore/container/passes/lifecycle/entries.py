@@ -1,4 +1,4 @@
-"""The candidates of a bucket that keeps its versions as entries (core/entries.py)."""
+"""The candidates of a bucket with versions (core/entries.py)."""
 
 from itertools import islice
 from typing import NamedTuple
@@ -17,12 +17,16 @@ _SHOWN_ID = VERSION_ID.lower()
 
 
 class EntryCandidate(NamedTuple):
-    """A StoredCandidate that is an entry. It is noncurrent for as long as its successor exists."""
+    """An entry, which is noncurrent for as long as its successor exists.
+
+    The methods raise CandidateKept, RulesNotApplied or ListingFailed.
+    """
 
     stored: StoredBucket
     due: DueRemoval
 
-    def read(self) -> tuple[Headers, Headers]:
+    def read(self) -> Headers:
+        """Returns the candidate's headers if it is as it was listed, and still current if that matters."""
         due, version = self.due, self.due.version
         assert version is not None
         current: Headers = {}
@@ -33,9 +37,10 @@ class EntryCandidate(NamedTuple):
         headers = _as_listed(version, current) if current else self._read_entry(version)
         if timestamp_in(headers, CHANGED).ticks != version.changed:
             raise CandidateKept
-        return current, headers
+        return headers
 
-    def check_noncurrent(self, entry: Headers, rule: LifecycleRule) -> None:
+    def check_noncurrent(self, rule: LifecycleRule) -> None:
+        """Requires that the newer versions that make the candidate due still exist."""
         due = self.due
         assert due.successor is not None
         kept = due.newer[: rule.kept_versions or 0]
@@ -45,7 +50,7 @@ class EntryCandidate(NamedTuple):
             raise CandidateKept
 
     def check_lone(self) -> None:
-        """The drives are asked too, because a version whose row is missing would become current."""
+        """Requires that the candidate is the key's only entry, also on the drives. Another one would become current."""
         stored, key, marker = self.stored, self.due.key, self.due.version
         assert marker is not None
         if list(islice(entries_of_key(stored.listings, stored.bucket, key), 2)) != [marker]:
@@ -57,6 +62,7 @@ class EntryCandidate(NamedTuple):
             raise CandidateKept
 
     def location(self, version_id: str) -> tuple[str, str]:
+        """Returns the container and the name under which a version of the key is stored."""
         key = self.due.key
         return self.stored.bucket.name, key if version_id == NULL else entry_name(key, Timestamp.parse(version_id))
 

@@ -1,28 +1,24 @@
 """Reads a bucket's listings, key by key, in the form that the planner takes (core/lifecycle/plan.py).
 
-The client's pipeline must be the bare proxy, so that the rows are as they are stored. A bucket with entries has one
-listing. One with versions in Swift's format has two, which are merged here: the objects and links under the keys
-themselves, and the versions in the hidden container. The two are read at different moments, and any listing may be
-stale. removal.py therefore verifies everything that it relies on.
+The client's pipeline must be the bare proxy, so that the rows are as they are stored. Any listing may be stale, so
+removal.py verifies everything that it relies on.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 from itertools import chain, groupby
-from operator import attrgetter, itemgetter
-from urllib.parse import unquote, urlencode
+from operator import attrgetter
+from urllib.parse import urlencode
 
 from objstore.container.passes.lifecycle.bucket import LifecycleBucket
 from objstore.core.entry_bounds import after_entries
 from objstore.core.entry_rows import ListedEntry, in_order
 from objstore.core.lifecycle.plan import ListedCurrent, ListedVersion
 from objstore.core.listing import OF_VERSIONS, WRITE_TIMES
-from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
 from objstore.core.policy import STANDARD_CLASS
 from objstore.core.row_etag import placed_class
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.core.uploads import UploadState, hidden_container, parse_upload, parts_prefix
-from objstore.core.version_names import DELETED_TYPE, is_deleted, parse_version_name, versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed, rows_of
 from objstore.http.wsgi.listing_rows import Row
@@ -32,13 +28,11 @@ ListedKey = tuple[str, ListedCurrent | None, Iterable[ListedVersion]]
 
 _EPOCH = datetime(1970, 1, 1)
 _TICK = timedelta(seconds=1) / TICKS_PER_SECOND
-_LINK_PARAMETER = "; symlink_target="
-_QUOTED_VERSIONS = quoted(VERSIONS_PREFIX)
 
 
 def listed_keys(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[ListedKey]:
     """Yields the keys with a prefix, in order. Raises ListingFailed."""
-    return (_keys_with_entries if bucket.has_entries else _keys_with_links)(client, bucket, prefix)
+    return (_keys_with_entries if bucket.has_versions else _plain_keys)(client, bucket, prefix)
 
 
 def entries_of_key(client: InternalClient, bucket: LifecycleBucket, key: str) -> Iterator[ListedVersion]:
@@ -62,42 +56,9 @@ def _version(entry: ListedEntry) -> ListedVersion:
     return ListedVersion(entry.id, written, changed, row["bytes"], entry.is_marker, _storage_class(row))
 
 
-def _keys_with_links(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[ListedKey]:
-    rows = stored_rows(client, bucket.path, prefix, has_write_times=True)
-    entries = ((row["name"], _current(row, bucket)) for row in rows)
-    entry = next(entries, None)
-    versions = listed_versions(client, bucket, prefix) if bucket.has_versions else ()
-    for key, pairs in groupby(versions, itemgetter(0)):
-        while entry is not None and entry[0] < key:
-            yield *entry, ()
-            entry = next(entries, None)
-        current = None
-        if entry is not None and entry[0] == key:
-            current, entry = entry[1], next(entries, None)
-        yield key, current, map(itemgetter(1), pairs)
-    if entry is not None:
-        yield *entry, ()
-    for key, current in entries:
-        yield key, current, ()
-
-
-def listed_versions(
-    client: InternalClient, bucket: LifecycleBucket, prefix: str, *, is_newest: bool = False
-) -> Iterator[tuple[str, ListedVersion]]:
-    """Yields (key, version) for the keys with a prefix. Raises ListingFailed.
-
-    is_newest: Use the newest listing that any replica has.
-    """
-    path = f"/v1/{bucket.account}/{versions_container(bucket.name)}"
-    for row in stored_rows(client, path, RESERVED + prefix, is_newest=is_newest):
-        parsed = parse_version_name(row["name"])
-        if parsed is not None:
-            key, version_id = parsed
-            content_type = row["content_type"]
-            is_marker = content_type.startswith(DELETED_TYPE) and is_deleted(content_type)
-            written = int(version_id.replace(".", ""))
-            changed = _ticks(row["last_modified"])
-            yield key, ListedVersion(version_id, written, changed, row["bytes"], is_marker, _storage_class(row))
+def _plain_keys(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[ListedKey]:
+    for row in stored_rows(client, bucket.path, prefix, has_write_times=True):
+        yield row["name"], ListedCurrent(_ticks(row["last_modified"]), row["bytes"], None, _storage_class(row)), ()
 
 
 def listed_uploads(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[tuple[str, str]]:
@@ -115,24 +76,6 @@ def listed_parts(client: InternalClient, bucket: LifecycleBucket, upload: str) -
     for row in stored_rows(client, f"/v1/{bucket.account}/{hidden_container(bucket.name)}", prefix):
         if row["name"][len(prefix) :].isdigit():
             yield row["name"]
-
-
-def linked_version(target: str, bucket: LifecycleBucket, key: str) -> str | None:
-    """Returns the id of the key's version that a symlink's percent-encoded target names, or None for other targets."""
-    if not target.startswith(_QUOTED_VERSIONS):
-        return None
-    plain = target.replace("%00", RESERVED)  # Most targets have no other escapes, and unquote() is slow.
-    container, _, name = (unquote(plain, errors="surrogateescape") if "%" in plain else plain).partition("/")
-    parsed = parse_version_name(name) if container == versions_container(bucket.name) else None
-    return parsed[1] if parsed is not None and parsed[0] == key else None
-
-
-def _current(row: Row, bucket: LifecycleBucket) -> ListedCurrent:
-    version_id = None
-    if bucket.has_versions:
-        target = row["hash"].partition(_LINK_PARAMETER)[2].partition(";")[0]
-        version_id = linked_version(target, bucket, row["name"])
-    return ListedCurrent(_ticks(row["last_modified"]), row["bytes"], version_id, _storage_class(row))
 
 
 def _storage_class(row: Row) -> str:

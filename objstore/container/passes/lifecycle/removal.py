@@ -10,10 +10,9 @@ The condition reads from quorums, and requires that
 - a noncurrent version is still noncurrent, and the newer versions that make it due still exist, and
 - no drive has another entry below a delete marker that is removed because it hides nothing.
 
-The tombstone of a current object is backdated. An upload has the timestamp of its start, so one that is still in
-progress then supersedes the tombstone, instead of being superseded by it. With enabled versioning and strong
-consistency, the tombstone follows the delete marker instead, and the object service orders the upload after both. Among
-entries, expiry only adds a delete marker, and the proxy orders the upload after that.
+Without versioning, the tombstone of an object is backdated. An upload has the timestamp of its start, so one that is
+still in progress then supersedes the tombstone, instead of being superseded by it. With versioning, expiry only adds a
+delete marker, and the proxy orders the upload after that.
 """
 
 import logging
@@ -34,11 +33,10 @@ from objstore.container.passes.lifecycle.candidate import (
     CandidateKept,
     Headers,
     StoredBucket,
-    StoredCandidate,
+    read_plain,
     stored_size,
 )
 from objstore.container.passes.lifecycle.entries import EntryCandidate
-from objstore.container.passes.lifecycle.links import LinkedCandidate
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
 from objstore.core.bucket_replication.status import FAILED, PENDING
 from objstore.core.encryption import uses_kms
@@ -67,7 +65,6 @@ from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, WRITTEN
 
-_ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
 _log = logging.getLogger("objstore.container-lifecycle")
 
 
@@ -124,21 +121,17 @@ class LifecycleRemover:
         version_id = due.version.id if due.version is not None else ""
         # Replication recognizes these removals by a mark in their tombstones.
         is_marked = verification.replication() is not None
-        # With Swift's format, the object service stores a delete marker before the condition runs. With entries, the
-        # condition is enough, but a read is cheaper than a refused write where many candidates are kept.
-        if not bucket.has_entries or due.needs_tags or is_marked:
+        # A backdated tombstone needs the object's timestamp. Otherwise the condition is enough, but a read is cheaper
+        # than a refused write where many candidates are kept.
+        if not bucket.has_versions or due.needs_tags or is_marked:
             verification.rule()
         order = (
             Expiring(Timestamp(due.version.changed + 1), 0.0, self.clock, True) if is_marked and due.version else None
         )
-        if due.action is LifecycleAction.EXPIRE and bucket.has_entries:
+        if due.action is LifecycleAction.EXPIRE and bucket.has_versions:
             order, version_id = None, ""
         elif due.action is LifecycleAction.EXPIRE:
-            if bucket.has_versions:
-                verification.check_bucket()
-                self._check_keys(verification)
-            order = Expiring(timestamp_in(verification.entry, CHANGED), self.backdate_s, self.clock, is_marked)
-            version_id = ""
+            order = Expiring(timestamp_in(verification.stored, CHANGED), self.backdate_s, self.clock, is_marked)
         if due.action is LifecycleAction.REMOVE_VERSION and due.version is not None and not due.version.is_marker:
             self._note_expiry(verification)
         facts = {
@@ -174,37 +167,23 @@ class LifecycleRemover:
             if not response.is_success:
                 raise RulesNotApplied(f"the expiry could not be recorded in the bucket (status {response.status})")
 
-    def _check_keys(self, verification: CandidateCheck) -> None:
-        """Raises RulesNotApplied if an encrypted object has to be copied to a version and cannot be decrypted."""
-        bucket = verification.bucket
-        if bucket.is_versioning_enabled and _ENCRYPTED in verification.entry:
-            response = self.client.request("HEAD", f"{bucket.path}/{verification.due.key}", query="symlink=get")
-            response.discard()
-            if not response.is_success or _ENCRYPTED in response.headers:
-                raise RulesNotApplied(
-                    "the object cannot be decrypted to keep it as a version; set internal_client_conf_path in "
-                    "[container-lifecycle] to a pipeline with the keymaster and encryption filters"
-                )
-
 
 class CandidateCheck:
     """The condition of one removal or transition.
 
-    entry, stored: The headers under the key itself and those of the candidate, as they were last read.
+    stored: The headers of the candidate, as they were last read.
+    entry: The checks for a candidate that is a version.
     deciding_rule: The last result of rule().
     """
 
     def __init__(self, remover: LifecycleRemover, bucket: LifecycleBucket, due: DueRemoval) -> None:
         self.bucket = bucket
         self.due = due
-        self.entry: Headers = {}
         self.stored: Headers = {}
         self._remover = remover
         self.environ = remover.client.services()
         self._objects = StoredBucket(bucket, self.environ, remover.listings)
-        self.candidate: StoredCandidate = (EntryCandidate if bucket.has_entries else LinkedCandidate)(
-            self._objects, due
-        )
+        self.entry = EntryCandidate(self._objects, due)
         self.deciding_rule = due.rules[0]
 
     def refusal(self) -> Response | None:
@@ -227,7 +206,7 @@ class CandidateCheck:
     def rule(self) -> LifecycleRule:
         """Returns the rule that removes the candidate. Raises CandidateKept, RulesNotApplied or ListingFailed."""
         due = self.due
-        self.entry, self.stored = self.candidate.read()
+        self.stored = read_plain(self._objects, due) if due.version is None else self.entry.read()
         rule = due.deciding_rule(dict(stored_tags(self.stored.get)))
         if rule is None:
             raise CandidateKept(OTHER_TAGS)
@@ -235,9 +214,9 @@ class CandidateCheck:
             raise CandidateKept
         self._check_replicated(self.stored)
         if due.action is LifecycleAction.REMOVE_VERSION:
-            self.candidate.check_noncurrent(self.entry, rule)
+            self.entry.check_noncurrent(rule)
         elif due.action is LifecycleAction.REMOVE_MARKER:
-            self.candidate.check_lone()
+            self.entry.check_lone()
         self.deciding_rule = rule
         return rule
 

@@ -1,7 +1,7 @@
 """Executes a transition that a scan has planned, with proxy/mover/transition.py for each stored object.
 
-The parts of an upload come first, then the version, and then any link to it. A listing therefore shows the new class
-only when all bytes have it, and the next scan repeats a transition that was interrupted.
+The parts of an upload come first, and then the version. A listing therefore shows the new class only when all bytes
+have it, and the next scan repeats a transition that was interrupted.
 """
 
 import logging
@@ -73,13 +73,11 @@ def _transition(remover: LifecycleRemover, check: CandidateCheck) -> str:
             ]
         if BODY_OF in check.stored and is_current:
             # A restored version shares an older one's body, which moves along unless another rule has moved it.
-            holder = check.candidate.location(check.stored[BODY_OF])
+            holder = check.entry.location(check.stored[BODY_OF])
             if check.read(*holder).get(STORED_CLASS, STANDARD_CLASS) == present:
                 steps.append((*holder, None))
-        container, name = (bucket.name, due.key) if due.version is None else check.candidate.location(due.version.id)
+        container, name = (bucket.name, due.key) if due.version is None else check.entry.location(due.version.id)
         steps.append((container, name, timestamp_in(check.stored, WRITTEN)))
-    if is_current and due.current and due.current.storage_class != wanted and not bucket.has_entries:
-        steps.append((bucket.name, due.key, timestamp_in(check.entry, WRITTEN)))
     if not steps:
         return STAYED
     check.check_bucket()

@@ -20,7 +20,6 @@ from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, WRITTEN
 
 _MULTIPART_ETAG = "x-object-sysmeta-s3api-etag"
-_VERSION_LINK = "x-object-sysmeta-versions-symlink"
 _ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
 
 
@@ -48,7 +47,7 @@ def recovered_event(client: InternalClient, intent: ObjectEvent) -> ObjectEvent 
     event = intent._replace(at=(at if at.is_set() else earliest).internal)
     if not is_creation and intent.name not in (MARKER, EXPIRED_MARKER):
         return event
-    head = _head(client, intent, "" if _VERSION_LINK in stored.headers else "symlink=get")
+    head = _head(client, intent, "symlink=get")
     headers = head.headers
     event = event._replace(version=headers.get(VERSION_ID.lower()))
     if not (is_creation and head.is_success):

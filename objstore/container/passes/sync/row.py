@@ -2,11 +2,10 @@
 
 The object that is sent is the newest version that any replica has now, with its own timestamp. A copy that is older
 than the row is not sent, because the newer one is on a node that is down. Manifests and symlinks are sent as such, so
-the remote cluster also needs their segments and targets. A link that object versioning created is sent as the version
-that it points to, and an S3 multipart object is sent with its content, because another cluster would not look in the
-hidden containers that hold their data.
+the remote cluster also needs their segments and targets. An S3 multipart object is sent with its content, because
+another cluster would not look in the hidden container that holds its parts.
 
-In a bucket with entries (core/entries.py), a row only names a key, whose current object or absence is sent. Its
+In a bucket with versions (core/entries.py), a row only names a key, whose current object or absence is sent. Its
 timestamp is that of the latest entry, or that of the removal that has made this entry the latest.
 
 A local 404 is trusted only if its timestamp shows that the object was deleted or has expired since. A deletion has its
@@ -17,7 +16,6 @@ doc/formats/objects.md.
 
 import logging
 from collections.abc import Callable, Mapping, Set
-from urllib.parse import unquote
 
 from objstore.authz.removal import is_unavailable
 from objstore.container.passes.sync.peer import KNOWN, RemoteCluster, RowSyncResult, RowSyncStatus
@@ -27,7 +25,6 @@ from objstore.core.entries import LATEST_MARKER, entry_id, key_of, names_entry, 
 from objstore.core.errors import DomainError
 from objstore.core.http.headers import RESPONSE_HEADERS
 from objstore.core.info import ObjectInfo
-from objstore.core.names import RESERVED
 from objstore.core.reference_limits import DYNAMIC_READS, EVERYTHING, LIMITED_WRITER, READS
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp, decode
 from objstore.core.uploads import UPLOAD_ID, is_id
@@ -40,6 +37,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, InfoService
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.object_access.kept_keys import OF_BUCKET
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, WRITTEN
 
@@ -47,7 +45,6 @@ _log = logging.getLogger("objstore.container-sync")
 _AS_STORED = "multipart-manifest=get&format=raw&symlink=get"
 _PUT_MANIFEST = "?multipart-manifest=put"
 _FLAG = "x-static-large-object"
-_LINK = "x-symlink-target"
 _STILL_ENCRYPTED = ("x-object-sysmeta-crypto-", "x-object-transient-sysmeta-crypto-")
 _ENCRYPTED = "the object is encrypted: internal_client_conf_path must name a pipeline with keymaster and encryption"
 _OLDER = "only an older copy is available locally"
@@ -90,7 +87,9 @@ class RowSync:
         info = infos.container(environ, self._account, self._container)
         if is_unavailable(info):
             return RowSyncResult(RowSyncStatus.FAILED, f"the local container cannot be read (status {info.status})")
-        has_entries = info.for_key(row.name).has_entries or names_entry(row.name)
+        if info.has_links:
+            return RowSyncResult(RowSyncStatus.FAILED, OF_BUCKET)
+        has_entries = info.has_versions or names_entry(row.name)
         if row.is_deleted:
             name = null_name(row.name) if has_entries and not names_entry(row.name) else row.name
             found = infos.stored_object(environ, self._account, self._container, name)
@@ -164,12 +163,6 @@ class RowSync:
                 return KNOWN  # The object was deleted or has expired since.
             if source.is_success and (newest is None or newest < at):
                 return RowSyncResult(RowSyncStatus.FAILED, _OLDER)
-            version = _version_name(source.headers)
-            if source.is_success and version is not None:
-                source.close()
-                # The version is read by its own name, because the link may have changed meanwhile.
-                path = f"/v1/{self._account}/{version}"
-                source = self._open(path)
             if needs_customer_key(source.headers):
                 _log.warning("object=%r: not synced, because only its client has its key (SSE-C)", self._root + name)
                 return KNOWN
@@ -222,12 +215,6 @@ def _newest(headers: Mapping[str, str]) -> Timestamp | None:
 
 def _without_offset(at: Timestamp) -> Timestamp:
     return Timestamp(at.ticks)
-
-
-def _version_name(headers: Mapping[str, str]) -> str | None:
-    """Returns container/object of the version that a versioning link points to, or None for any other object."""
-    target = unquote(headers.get(_LINK, ""), errors="surrogateescape")
-    return target if target.startswith(RESERVED) else None
 
 
 def _is_sent(name: str) -> bool:

@@ -24,7 +24,6 @@ from objstore.authz.removal import RemovalRefused, expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER, requested_version
 from objstore.core.errors import BadRequest
 from objstore.core.imported_ids import is_foreign
-from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.reference_limits import DELETES, Scope, combined, permits
 from objstore.core.segment_names import bucket_of
@@ -44,13 +43,12 @@ from objstore.middleware.objects.slo.headers import is_manifest
 from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
 from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX, SloSettings
 from objstore.middleware.objects.versioning.remaining import (
-    name_of_version,
     other_versions,
     remains_as_version,
     stored_deletion,
 )
 from objstore.object_access.errors import StoreUnavailable
-from objstore.object_access.request import as_call, check_not_converted, is_enabled, null_version_deletion
+from objstore.object_access.request import as_call, is_enabled, null_version_deletion
 from objstore.object_access.segment_guard import DELETED_WITH
 from objstore.object_access.subrequests import internal_environ, read_current
 from objstore.object_layer.removal_checks import WOULD_SUCCEED
@@ -210,19 +208,16 @@ class SloDelete:
         # A client that may read an object may read its current version.
         current = None if version_id not in ("", NULL) else _current_version(response)
         infos: InfoService = environ[keys.INFO]
-        info = infos.container(environ, path.account or "", path.container or "").for_key(path.obj or "")
-        if current is not None and not info.has_entries:
-            response.discard()
-            response = read_current(self._app, environ, _path(path, name_of_version(path, current)))
+        info = infos.container(environ, path.account or "", path.container or "")
         manifest = _load(response, own_name)
-        deletion = _manifest_deletion(environ, path, info, version_id)
+        deletion = _manifest_deletion(environ, path, version_id)
         # Without its segments the object is destroyed, even if the deletion of its manifest is refused afterwards.
         denied = side_effect_denial(Request(deletion), info.write_acl)
         if denied is not None:
             raise ManifestUnreadable(own_name, denied.status, status_line(denied.status))
-        if remains_as_version(info, version_id, is_link=current is not None):
+        if remains_as_version(info, version_id, has_id=current is not None):
             return manifest, []
-        _check_removal(deletion if current is None else stored_deletion(environ, path, info, current), own_name)
+        _check_removal(deletion if current is None else stored_deletion(environ, path, current), own_name)
 
         def read_nested(name: str) -> SubResponse:
             _check_removal(child_environ(environ, "DELETE", _path(path, name), source="SLO"), name)
@@ -236,7 +231,6 @@ class SloDelete:
                 if not names:
                     break
                 self._exclude_referenced(environ, path, other, names)
-            check_not_converted(environ, path, info)
         except (StoreUnavailable, ManifestUnreadable) as error:
             _log.warning("path=%r: not deleted, another version cannot be read: %s", environ["PATH_INFO"], error)
             why = "Another version, which may need the same segments, cannot be read."
@@ -250,7 +244,7 @@ class SloDelete:
         """
 
         def read(name: str) -> SubResponse:
-            # Follow symlinks, such as those to versions of nested manifests, because their targets are needed too.
+            # Follow symlinks, because their targets are needed too.
             return call(self._app, internal_environ(environ, "GET", _path(path, name), x_newest="true"))
 
         place = _path(path, version)
@@ -284,11 +278,11 @@ def _of_buckets(names: Sequence[str]) -> list[str]:
     return [name for name in names if bucket_of(name.split("/", 2)[1]) is not None]
 
 
-def _manifest_deletion(environ: Environ, path: ClientPath, info: ContainerInfo, version_id: str) -> Environ:
+def _manifest_deletion(environ: Environ, path: ClientPath, version_id: str) -> Environ:
     """Returns the DELETE request for the manifest, at the name under which it is stored."""
     with suppress(BadRequest):  # The object layer refuses a malformed id.
         if version_id and (at := parse_id(version_id)) is not None:
-            return stored_deletion(environ, path, info, at)
+            return stored_deletion(environ, path, at)
     return environ
 
 

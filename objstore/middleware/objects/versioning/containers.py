@@ -1,8 +1,4 @@
-"""Container requests for versioning: enabling and disabling it, and the headers that report it.
-
-The hidden versions container is created before the container's metadata refers to it, and is only deleted when both
-containers are empty. See doc/formats/objects.md.
-"""
+"""Container requests for versioning: enabling and disabling it, and the headers that report it."""
 
 from collections.abc import Iterable
 from contextlib import AbstractContextManager, nullcontext, suppress
@@ -17,15 +13,13 @@ from objstore.core.http.headers import environ_key, is_true, title
 from objstore.core.info import ContainerInfo
 from objstore.core.lifecycle.trash import TRASH_DAYS, TRASH_SYSMETA, TrashNotEmpty
 from objstore.core.limits import Limits
-from objstore.core.names import ClientPath, quoted, wsgi_of
-from objstore.core.object_lock import ACCOUNT_LOCKS, BUCKET_LOCK, VERSIONS_LOCKED, LockRefused
+from objstore.core.names import ClientPath, wsgi_of
+from objstore.core.object_lock import ACCOUNT_LOCKS, BUCKET_LOCK, LockRefused
 from objstore.core.uploads import BUCKET_FLAG
-from objstore.core.version_names import versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.internal_client import ListingFailed, rows_of
-from objstore.http.wsgi.met_damage import met_damage
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, bad_request, page, plain, response_for_error
 from objstore.http.wsgi.subrequest import call
@@ -46,12 +40,10 @@ from objstore.object_layer.legacy import (
 )
 from objstore.object_layer.service import ObjectService
 from objstore.runtime.clock import Clock, SystemClock
-from objstore.wire.container_info import is_sharded
-from objstore.wire.request import POLICY_INDEX
 
 _ENABLED_KEY = "HTTP_X_VERSIONS_ENABLED"
 _LOCK_KEY = environ_key(f"x-container-sysmeta-{BUCKET_LOCK}")
-_SYS_ENABLED, _SYS_CONTAINER = "X-Container-Sysmeta-Versions-Enabled", "X-Container-Sysmeta-Versions-Container"
+_SYS_ENABLED = "X-Container-Sysmeta-Versions-Enabled"
 _SYS_LOCATION, _SYS_MODE = "X-Container-Sysmeta-Versions-Location", "X-Container-Sysmeta-Versions-Mode"
 _SYS_ENTRIES = f"x-container-sysmeta-{HAS_ENTRIES}"
 _SYS_UPLOADS = f"x-container-sysmeta-{BUCKET_FLAG}"
@@ -116,7 +108,7 @@ class ContainerVersions:
     ) -> Iterable[bytes]:
         """Stores the configuration of object lock, and creates the bucket for a PUT.
 
-        The configuration is stored last, so no version gets a lock before its container and its account are guarded.
+        The configuration is stored last, so no version gets a lock before its account is guarded.
         Raises OperationRefused or LockRefused.
         """
         is_new = environ["REQUEST_METHOD"] == "PUT"
@@ -138,7 +130,7 @@ class ContainerVersions:
             created.discard()
             info = info_of(environ, path)
         self._mark_account(environ, path)
-        self._prepare(post, path, info, holds_locks=True)
+        _set_versioning(post, info)
         return self._app(post, start_response)
 
     def _mark_account(self, environ: Environ, path: ClientPath) -> None:
@@ -204,18 +196,17 @@ class ContainerVersions:
         if environ["REQUEST_METHOD"] == "PUT":
             return self._create_versioned(environ, start_response, path)
         if info.exists:
-            # In S3, a bucket with suspended versioning also needs the hidden container, for delete markers.
-            self._prepare(environ, path, info, holds_locks=info.has_object_lock, is_on=is_on)
+            # In S3, a bucket with suspended versioning also has entries, for its delete markers.
+            _set_versioning(environ, info, is_on=is_on)
         return self._app(environ, start_response)
 
     def _create_versioned(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        """Creates the container, then the hidden container with the same storage policy, and then enables
-        versioning."""
+        """Creates the container, and then enables versioning."""
         response = call(self._app, environ)
         if response.is_success:
             info = info_of(environ, path)
             post = internal_environ(environ, "POST", environ["PATH_INFO"])
-            self._prepare(post, path, info, holds_locks=info.has_object_lock)
+            _set_versioning(post, info)
             posted = call(self._app, post)
             posted.discard()
             if not posted.is_success:
@@ -224,72 +215,10 @@ class ContainerVersions:
         start_response(response.status_line, response.header_list)
         return response.body
 
-    def _create_hidden(self, environ: Environ, path: ClientPath, policy_index: int, *, holds_locks: bool) -> None:
-        """Creates the hidden container. Raises OperationRefused."""
-        put = internal_environ(environ, "PUT", _hidden_path(path), **{POLICY_INDEX: str(policy_index)})
-        if holds_locks:
-            put[environ_key(f"x-container-sysmeta-{VERSIONS_LOCKED}")] = "true"
-        response = call(self._app, dict(put))
-        if response.status == HTTPStatus.CONFLICT and self._has_move(environ, path):
-            # It exists with another policy, because it does not move in step with its bucket.
-            response.discard()
-            del put[environ_key(POLICY_INDEX)]
-            response = call(self._app, put)
-        text = response.read(65536)
-        if response.status == HTTPStatus.BAD_REQUEST:
-            raise OperationRefused(Response(response.status, response.headers, text))
-        if not response.is_success:
-            raise OperationRefused(_unavailable("The versions container could not be created."))
-
-    def _has_move(self, environ: Environ, path: ClientPath) -> bool:
-        return environ[keys.INFO].container(environ, path.account, path.container).move is not None
-
-    def _prepare(
-        self, post: Environ, path: ClientPath, info: ContainerInfo, *, holds_locks: bool, is_on: bool = True
-    ) -> None:
-        """Makes a POST enable or suspend versioning. A container keeps its format. Raises OperationRefused."""
-        post[_key(_SYS_ENABLED)] = str(is_on)
-        policies = info.move.policies if info.move is not None and info.is_moving else (info.policy_index,)
-        if not info.has_versions and all(map(post[keys.INFO].keeps_entries, policies)):
-            post[_key(_SYS_ENTRIES)] = "true"
-            post[keys.MAJORITIES] = True
-        elif not info.has_entries or info.sysmeta.get("versions-container"):
-            self._create_hidden(post, path, info.policy_index, holds_locks=holds_locks)
-            post[_key(_SYS_CONTAINER)] = quoted(versions_container(path.container or ""))
-
     # Removal
 
-    def delete(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
-        """Deletes a container that has a hidden container. The hidden one is deleted first, and only if both are
-        empty."""
-        info = environ[keys.INFO].container(environ, path.account, path.container)
-        denied = denial(Request(environ)) or dependence_refusal(info, "BucketNotEmpty", "delete it")
-        if denied is not None:
-            return denied(environ, start_response)
-        own = call(self._app, internal_environ(environ, "HEAD", environ["PATH_INFO"], x_newest="true"))
-        own.discard()
-        if own.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            return _unavailable("The container's objects could not be counted.")(environ, start_response)
-        is_empty = own.headers.get("x-container-object-count") == "0"
-        if own.is_success and is_sharded(own.headers):  # Its counts follow those of its shards with a delay.
-            first = call(self._app, internal_environ(environ, "GET", environ["PATH_INFO"], "format=json&limit=1"))
-            try:
-                is_empty = not rows_of(first, environ["PATH_INFO"])
-            except ListingFailed:
-                return _unavailable("The container's objects could not be counted.")(environ, start_response)
-        if own.is_success and is_empty:
-            hidden = call(self._app, internal_environ(environ, "DELETE", _hidden_path(path)))
-            hidden.discard()
-            if hidden.status == HTTPStatus.CONFLICT:
-                return _not_empty(has_trash=bool(own.headers.get(STORED_HEADER)))(environ, start_response)
-            if not (hidden.is_success or hidden.status == HTTPStatus.NOT_FOUND):
-                return _unavailable("The versions container could not be deleted.")(environ, start_response)
-        return self._app(environ, start_response)
-
-    def delete_with_entries(
-        self, environ: Environ, start_response: StartResponse, info: ContainerInfo
-    ) -> Iterable[bytes]:
-        """Deletes a container in the native format, and explains a refusal that is due only to its versions."""
+    def delete(self, environ: Environ, start_response: StartResponse, info: ContainerInfo) -> Iterable[bytes]:
+        """Deletes a container with versions, and explains a refusal that is due only to its versions."""
         denied = denial(Request(environ)) or dependence_refusal(info, "BucketNotEmpty", "delete it")
         if denied is not None:
             return denied(environ, start_response)
@@ -317,7 +246,7 @@ class ContainerVersions:
         return response.body
 
     def _with_totals(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> StartResponse:
-        """Wraps start_response to show the versioning state and to add versions and parts to the bytes used."""
+        """Wraps start_response to show the versioning state and to add the parts of uploads to the bytes used."""
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: object) -> object:
             known = {name.lower(): value for name, value in headers}
@@ -333,22 +262,20 @@ class ContainerVersions:
                 if location:
                     shown.append(("X-History-Location" if mode == HISTORY else "X-Versions-Location", location))
                     headers = [pair for pair in headers if pair[0].lower() != "x-versions-location"]
-                if keys.S3_REQUEST not in environ:  # S3 shows no bytes used.
-                    extra = self._hidden_bytes(environ, path) if known.get(_SYS_CONTAINER.lower()) else 0
-                    if _SYS_UPLOADS in known:
-                        extra += hidden_bytes(environ, path, fresh=environ["REQUEST_METHOD"] == "HEAD")
+                if _SYS_UPLOADS in known and keys.S3_REQUEST not in environ:  # S3 shows no bytes used.
+                    extra = hidden_bytes(environ, path, fresh=environ["REQUEST_METHOD"] == "HEAD")
                     headers = [_with_bytes(name, value, extra) for name, value in headers] if extra else headers
             return start_response(status, [*headers, *shown], *exc_info)
 
         return start
 
-    def _hidden_bytes(self, environ: Environ, path: ClientPath) -> int:
-        response = call(self._app, internal_environ(environ, "HEAD", _hidden_path(path)))
-        response.discard()
-        if response.status == HTTPStatus.SERVICE_UNAVAILABLE and (cause := met_damage.get()) is not None:
-            raise cause
-        text = response.headers.get("x-container-bytes-used", "")
-        return int(text) if response.is_success and text.isdigit() else 0
+
+def _set_versioning(post: Environ, info: ContainerInfo, *, is_on: bool = True) -> None:
+    """Makes a POST enable or suspend versioning."""
+    post[_key(_SYS_ENABLED)] = str(is_on)
+    if not info.has_versions:
+        post[_key(_SYS_ENTRIES)] = "true"
+        post[keys.MAJORITIES] = True
 
 
 def _check_archive(environ: Environ, *containers: ContainerInfo) -> None:
@@ -374,10 +301,6 @@ def _not_empty(*, has_trash: bool) -> Response:
 
 def _key(name: str) -> str:
     return "HTTP_" + name.upper().replace("-", "_")
-
-
-def _hidden_path(path: ClientPath) -> str:
-    return wsgi_of(f"/{path.version}/{path.account}/{versions_container(path.container or '')}")
 
 
 def _with_bytes(name: str, value: str, extra: int) -> tuple[str, str]:

@@ -7,15 +7,13 @@ Disabling a mode in the settings only prevents clients from enabling it. Contain
 so that editing a configuration file cannot remove the protection that versions provide.
 """
 
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 
-from objstore.authz.check import denial
 from objstore.authz.request_parser import keep_operation
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import reads
-from objstore.core.format_conversion import CONVERT
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath, is_reserved
@@ -25,8 +23,6 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, InfoService, StartResponse, WSGIApp, client_path_of
-from objstore.http.wsgi.query import parameter
-from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.containers import ContainerVersions, has_versioning_headers
@@ -57,11 +53,9 @@ class VersionedWrites:
         settings: VersionedWritesSettings,
         limits: Limits,
         clock: Clock | None = None,
-        own_policies: Container[int] = (),
     ) -> None:
-        """own_policies is as in ObjectService."""
         self._app = app
-        self._objects = ObjectService(app, clock or SystemClock(), limits.container_listing_limit, own_policies)
+        self._objects = ObjectService(app, clock or SystemClock(), limits.container_listing_limit)
         self._containers = ContainerVersions(app, settings, limits, self._objects, clock)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
@@ -69,8 +63,6 @@ class VersionedWrites:
         if path is None or path.container is None or is_reserved(path.container):
             return self._app(environ, start_response)
         requested: ObjectCall | None = environ.get(keys.OBJECT_CALL)
-        if method == "POST" and path.obj is None and environ.get("QUERY_STRING") and parameter(environ, CONVERT):
-            requested = requested or ObjectService.convert
         if requested is None and path.obj is None:
             if method in ("PUT", "DELETE"):
                 start_response = partial(self._noting_change, environ, path, start_response)
@@ -113,7 +105,7 @@ class VersionedWrites:
         try:
             request = ObjectRequest.of(environ, path, info)
             if path.obj is not None and info.has_versions:
-                response = self._objects.in_format(operation, request)
+                response = self._objects.for_key(operation, request)
             else:
                 response = operation(self._objects, request)
         except OperationRefused as refused:
@@ -148,13 +140,7 @@ class VersionedWrites:
             return self._containers.change(environ, start_response, path, info)
         if method != "DELETE":
             return self._containers.read(environ, start_response, path, info)
-        if info.conversion is not None:
-            why = "The container's versions are being converted. Complete that with `objstore bucket convert`."
-            response = call(denial(Request(environ)) or page(HTTPStatus.CONFLICT, why), environ)
-        elif info.has_entries:
-            response = call(partial(self._containers.delete_with_entries, info=info), environ)
-        else:
-            response = call(partial(self._containers.delete, path=path) if info.has_versions else self._app, environ)
+        response = call(partial(self._containers.delete, info=info) if info.has_versions else self._app, environ)
         if response.is_success and info.sysmeta.get(BUCKET_FLAG):
             self._objects.clear_uploads(ObjectRequest(environ, path, info))
         start_response(response.status_line, response.header_list)
@@ -177,9 +163,8 @@ def _unavailable(environ: Environ, start_response: StartResponse) -> Iterable[by
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], VersionedWrites]:
     settings = settings_for(VersionedWritesSettings, global_conf, local_conf)
     cluster = load_cluster(swift_dir_of(global_conf))
-    own_policies = {policy.index for policy in cluster.policies if policy.has_write_batches}
     if settings.allow_versioned_writes:
         capabilities.register("versioned_writes", allowed_flags=["x-versions-location", "x-history-location"])
     if settings.allow_object_versioning:
         capabilities.register("object_versioning")
-    return lambda app: VersionedWrites(app, settings, cluster.limits, own_policies=own_policies)
+    return lambda app: VersionedWrites(app, settings, cluster.limits)

@@ -1,6 +1,6 @@
 """The versions of an object that remain after a DELETE, for callers that also delete what the object references.
 
-All modes and formats are handled. Names are text in the form /container/object, and may be reserved names.
+Versioning and Swift's archives are both handled. Names are text in the form /container/object, and may be reserved names.
 """
 
 from collections.abc import Iterator
@@ -12,37 +12,31 @@ from objstore.core.info import ContainerInfo
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import NULL, legacy_prefix, parse_id, version_name, versions_container
+from objstore.core.version_names import NULL, legacy_prefix, parse_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
-from objstore.object_access.request import at_version, is_enabled, redirected_to
+from objstore.object_access.request import is_enabled, redirected_to
 from objstore.object_access.subrequests import list_rows
 from objstore.object_layer.entries.key import entry_path
 from objstore.object_layer.legacy import HISTORY, container_named, location_of
 
 
-def name_of_version(path: ClientPath, at: Timestamp) -> str:
-    return f"/{versions_container(path.container or '')}/{version_name(path.obj or '', at)}"
-
-
-def stored_deletion(environ: Environ, path: ClientPath, info: ContainerInfo, at: Timestamp) -> Environ:
+def stored_deletion(environ: Environ, path: ClientPath, at: Timestamp) -> Environ:
     """Returns the DELETE request for a version that exists, at the name under which it is stored."""
-    if not info.has_entries:
-        return at_version(environ, path, at)
     infos: InfoService = environ[INFO]
     found = infos.stored_object(environ, path.account or "", path.container or "", entry_name(path.obj or "", at))
     # The Swift API knows a noncurrent null entry by its position.
     return redirected_to(environ, entry_path(path, None if found.status == HTTPStatus.NOT_FOUND else at))
 
 
-def remains_as_version(info: ContainerInfo, asked: str, *, is_link: bool) -> bool:
+def remains_as_version(info: ContainerInfo, asked: str, *, has_id: bool) -> bool:
     """Returns whether the object that a DELETE removes remains as a version.
 
     asked: The version-id of the DELETE, or ''.
-    is_link: Whether the object is a link to a version, or an entry with an id.
+    has_id: Whether the object is an entry with an id.
     """
     if info.has_versions:
-        return asked in ("", NULL) and (is_link or (is_enabled(info) and not asked))
+        return asked in ("", NULL) and (has_id or (is_enabled(info) and not asked))
     found = location_of(info)
     return found is not None and found[1] == HISTORY
 
@@ -52,25 +46,11 @@ def other_versions(app: WSGIApp, environ: Environ, path: ClientPath, info: Conta
 
     asked: The version-id of the DELETE, or ''.
     """
-    if info.has_entries:
-        yield from _other_entries(app, environ, path, parse_id(asked or NULL))
-        return
     if info.has_versions:
-        at = parse_id(asked) if asked else None
-        gone = None if at is None else name_of_version(path, at)
-        if at is not None:
-            yield f"/{path.container}/{path.obj}"
-        container, prefix, reverse = versions_container(path.container or ""), f"\0{path.obj}\0", False
-    else:
-        found = location_of(info)
-        named = container_named(found[0]) if found is not None else None
-        if named is None:
-            return
-        gone, container, prefix, reverse = None, named, legacy_prefix(path.obj or ""), True
-    for row in list_rows(app, environ, path, container, prefix, reverse=reverse):
-        name = f"/{container}/{row['name']}"
-        if name != gone:
-            yield name
+        yield from _other_entries(app, environ, path, parse_id(asked or NULL))
+    elif (found := location_of(info)) is not None and (archive := container_named(found[0])) is not None:
+        for row in list_rows(app, environ, path, archive, legacy_prefix(path.obj or ""), reverse=True):
+            yield f"/{archive}/{row['name']}"
 
 
 def _other_entries(app: WSGIApp, environ: Environ, path: ClientPath, gone: Timestamp | None) -> Iterator[str]:

@@ -1,31 +1,72 @@
-"""Stores, verifies and removes the forms of versions. The filters encrypt each form for its own name."""
+"""Reads the old forms of versions, and stores and verifies their entries. The filters encrypt each form for its name."""
 
 import hashlib
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
+from dataclasses import dataclass
 from random import randrange
 from typing import NamedTuple
 
 from objstore.consistency.object_forms import in_generation
-from objstore.core.entries import HIDDEN, entry_id, key_of
-from objstore.core.format_conversion import CONVERTED_OFFSET
+from objstore.core.entries import entry_id, key_of
+from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath
-from objstore.core.replicas import is_converted, postponed_tombstone
-from objstore.core.timestamp import ZERO, Timestamp
-from objstore.core.version_names import NULL, VERSION_LINK, parse_version_name
+from objstore.core.replicas import METADATA_CHANGED, postponed_tombstone
+from objstore.core.row_etag import joined, split
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import (
+    NULL,
+    NULL_MARK,
+    NULL_PARAMETER,
+    NULL_WRITTEN,
+    VERSION_LINK,
+    is_deleted,
+    is_plain_time,
+    parse_version_name,
+    version_name,
+)
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.listing_rows import Row
+from objstore.http.wsgi.subrequest import SubResponse
 from objstore.object_access.bound import BoundStore
-from objstore.object_access.contents import WriteContent
-from objstore.object_access.copies import ConvertedCopy
+from objstore.object_access.contents import ExactCopy
+from objstore.object_access.copies import RestoredCopy
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.kept_keys import hidden_of
 from objstore.object_access.order import Exactly
-from objstore.object_access.store import NameState, WriteResult, Written, is_gone, written_time
+from objstore.object_access.store import NameState, Written, written_time
 from objstore.object_access.terms import WriteTerms
 from objstore.runtime.confirmed_time import confirmed_s
-from objstore.wire.object_read import OPEN_EXPIRED
+from objstore.wire.container_update import ROW_ETAG
 
 _CIPHERTEXT = ("x-object-sysmeta-crypto-", "x-object-transient-sysmeta-crypto-")
 _GENERATIONS = 1 << 12
+_ROW_KEY = environ_key(ROW_ETAG)
+
+
+class VersionRow(NamedTuple):
+    """A version or delete marker, as it appears in the listing. `written` differs from `at` only for a null version."""
+
+    at: Timestamp
+    is_null: bool
+    is_marker: bool
+    written: Timestamp
+
+
+def version_rows(rows: Iterable[Row]) -> Iterator[VersionRow]:
+    """Parses rows of the hidden container."""
+    for row in rows:
+        if (found := parse_version_name(row["name"])) is not None:
+            at, marks = Timestamp.parse(found[1]), split(row.get("hash", ""))[1]
+            null = marks.get(NULL_PARAMETER)
+            written = Timestamp.parse(null) if null and is_plain_time(null) else at
+            yield VersionRow(at, null is not None, is_deleted(row.get("content_type", "")), written)
+
+
+def version_of(key: ClientPath, at: Timestamp) -> ClientPath:
+    """Returns the name of a version in the hidden container."""
+    return hidden_of(key)._replace(obj=version_name(key.obj or "", at))
 
 
 class VersionUnreadable(StoreUnavailable):
@@ -46,7 +87,6 @@ class NewForm(NamedTuple):
 
     at: The id of the version, or None for the null entry.
     headers: Headers that it has besides those of the source.
-    is_marked_null: It is a null version in Swift's format.
     restores: The id of the version of which it is a further copy, or None.
     """
 
@@ -54,12 +94,11 @@ class NewForm(NamedTuple):
     target: ClientPath
     at: Timestamp | None
     headers: Mapping[str, str] = frozendict()
-    is_marked_null: bool = False
     restores: Timestamp | None = None
 
 
 class FormWriter(NamedTuple):
-    """The writes of one step. `now` is the time of its record, so that every proxy chooses the same tombstones."""
+    """The reads and writes for one key. `now` is the time at which its conversion has begun."""
 
     store: BoundStore
     now: Timestamp
@@ -67,12 +106,11 @@ class FormWriter(NamedTuple):
     def head(self, name: ClientPath) -> NameState:
         return self.store.head(name, if_expired=True)
 
-    def copy(self, form: NewForm) -> bool:
-        """Stores a form and reads it back. Returns False if its source has been deleted."""
-        return self.copy_over(form, self.head(form.target)) is not None
-
     def copy_over(self, form: NewForm, before: NameState) -> Timestamp | None:
-        """Works like copy(), given what the target has. Returns the time of the source's last change, or None."""
+        """Stores a form over what its target has, and reads it back.
+
+        Returns the time of the source's last change, or None if the source has been deleted.
+        """
         if (source := self._open_source(form)) is None:
             return None
         with closing(source.response):
@@ -83,10 +121,11 @@ class FormWriter(NamedTuple):
                 )
             stamp = _stamp(form, source, before)
             restored = None if form.restores is None or form.at is None else (form.restores, form.at)
-            self.put(
-                form.target, ConvertedCopy(source.response, stamp, form.is_marked_null, restored), stamp, form.headers
-            )
-        self.verify(form.source, form.target, source.headers["etag"].strip('"'))
+            copy = _ConvertedCopy(source.response, stamp, restored)
+            result = self.store.write(form.target, copy, Exactly(stamp), WriteTerms(headers=form.headers))
+        if not isinstance(result, Written):
+            raise _failure(form.target, f"could not be stored ({result})")
+        self._verify(form.source, form.target, source.headers["etag"].strip('"'))
         return source.changed
 
     def is_readable(self, name: ClientPath) -> bool:
@@ -94,7 +133,7 @@ class FormWriter(NamedTuple):
         return self._md5(name) is not None
 
     def read_source(self, form: NewForm) -> None:
-        """Reads the whole source of a form, so that a loss is noticed before copy() is due."""
+        """Reads the whole source of a form, so that a loss is noticed before copy_over() is due."""
         if (source := self._open_source(form)) is not None:
             with closing(source.response):
                 deque(source.response.body, maxlen=0)
@@ -108,18 +147,11 @@ class FormWriter(NamedTuple):
             found = self.head(form.source)  # The version may exist, and share a body that is lost.
         except StoreUnavailable:
             raise VersionUnreadable(form.source) from None
-        # The null entry can have the tombstone of an earlier null version.
-        written = form.at if form.at is not None and form.is_marked_null else ZERO
-        if found.is_there or not found.changed.is_set() or found.changed < written:
+        if found.is_there or not found.changed.is_set():
             raise VersionLost(form.source)
         return None
 
-    def is_settled(self, target: ClientPath) -> bool:
-        """Returns whether a new form exists, or a client has deleted it."""
-        found = self.head(target)
-        return found.is_there or (found.changed.is_set() and not is_converted(found.changed))
-
-    def verify(self, source: ClientPath, target: ClientPath, etag: str = "") -> None:
+    def _verify(self, source: ClientPath, target: ClientPath, etag: str) -> None:
         """Reads a copy. Its source is read too unless the copy's MD5 is `etag`, which that of ciphertext is not."""
         if (md5 := self._md5(target)) is None or (md5 != etag and md5 != self._md5(source)):
             raise _failure(source, "differs from its copy")
@@ -140,25 +172,6 @@ class FormWriter(NamedTuple):
         if flag not in self.store.info(key).sysmeta:
             post_sysmeta(self.store, key, {flag: "true"})
 
-    def put(self, name: ClientPath, content: WriteContent, stamp: Timestamp, headers: Mapping[str, str]) -> None:
-        self.check(name, self.store.write(name, content, Exactly(stamp), WriteTerms(headers=headers)))
-
-    def hide(self, name: ClientPath) -> None:
-        found = self.head(name)
-        more = {HIDDEN: "true", "content-type": found.headers.get("content-type", ""), OPEN_EXPIRED: "true"}
-        self.check(name, self.store.touch(name, found, renews_row=True, more=more))
-
-    def remove(self, name: ClientPath, after: Timestamp | None = None) -> None:
-        """Leaves a tombstone that follows the name's last change and the time `after`."""
-        ticks = max(self.now.ticks, self.head(name).changed.ticks + 1, after.ticks + 1 if after else 0)
-        result = self.store.delete(name, Exactly(Timestamp(ticks, CONVERTED_OFFSET)))
-        if not is_gone(result) and self.head(name).is_there:
-            raise _failure(name, f"could not be removed ({result})")
-
-    def check(self, name: ClientPath, result: WriteResult) -> None:
-        if not isinstance(result, Written):
-            raise _failure(name, f"could not be stored ({result})")
-
 
 def post_sysmeta(
     store: BoundStore, bucket: ClientPath, items: Mapping[str, str], stamp: Timestamp | None = None
@@ -169,6 +182,34 @@ def post_sysmeta(
 
 def expiry_of(found: NameState) -> dict[str, str]:
     return {name: found.headers[name] for name in ("x-delete-at",) if name in found.headers}
+
+
+@dataclass(frozen=True, slots=True)
+class _ConvertedCopy:
+    """A version as an entry, which is stored with the timestamp `stamp`.
+
+    restored: If it is a further copy of a version, that version's id and its own.
+    """
+
+    found: SubResponse
+    stamp: Timestamp
+    restored: tuple[Timestamp, Timestamp] | None
+
+    def request(self, environ: Environ, name: ClientPath) -> Environ:
+        headers = self.found.headers
+        if self.restored is not None:
+            put, written = RestoredCopy(self.found, self.restored[0]).request(environ, name), self.restored[1]
+        else:
+            put, written = ExactCopy(self.found, expires=False).request(environ, name), written_time(headers)
+            put.setdefault(environ_key(METADATA_CHANGED), Timestamp.parse(headers["x-timestamp"]).normal)
+        put.pop(environ_key(NULL_MARK), None)
+        put.pop(environ_key(NULL_WRITTEN), None)
+        if _ROW_KEY in put:
+            etag, parameters = split(put[_ROW_KEY])
+            put[_ROW_KEY] = joined(etag, [pair for pair in parameters.items() if pair[0] != NULL_PARAMETER])
+        if written.ticks != self.stamp.ticks:
+            put[environ_key(NULL_WRITTEN)] = written.normal
+        return put
 
 
 def _stamp(form: NewForm, source: NameState, before: NameState) -> Timestamp:
@@ -194,6 +235,6 @@ def _failure(name: ClientPath, problem: str) -> OperationRefused:
 
 
 def _version_in(name: ClientPath) -> tuple[str, str]:
-    """Returns the key and the id of a version in either format."""
+    """Returns the key and the id of a version, given the name of its old form or of its entry."""
     stored = name.obj or ""
     return parse_version_name(stored) or (key_of(stored), entry_id(stored) or NULL)
