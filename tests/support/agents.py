@@ -18,8 +18,6 @@ from objstore.admin.configuration import replica
 from objstore.admin.configuration.settings import node_values
 from objstore.admin.reports.node_report import peer_report
 from objstore.admin.reports.request_history import day_report
-from objstore.admin.users import token_keys
-from objstore.admin.users.propagation import apply_access_keys, apply_user_change
 from objstore.cluster.agent import join, service
 from objstore.cluster.agent.app import AgentApp
 from objstore.cluster.agent.client import CoordinatorClient, connect
@@ -88,9 +86,6 @@ class Node:
             call_with_timeout,
             fs=fs,
             round_s=PATIENCE_S,
-            users=partial(apply_user_change, self.directory),
-            token_keys=partial(token_keys.apply_key_change, self.directory),
-            access_keys=partial(apply_access_keys, self.directory),
             reports={
                 "status": partial(peer_report, self.directory),
                 "requests": partial(day_report, self.directory),

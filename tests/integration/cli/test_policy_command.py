@@ -96,7 +96,7 @@ def test_a_policy_is_added_once_and_can_become_the_default(root):
     assert objstore("policy", "add", root, "cold:2+2")[0] == 2
     assert (root / "etc" / "swift.conf").read_text() == before
     for _ in range(2):
-        assert objstore("policy", "add", root, "cold:2+2:files", "--yes")[0] == 0
+        assert objstore("policy", "add", root, "cold:2+2", "--yes")[0] == 0
     assert objstore("policy", "default", root, "COLD")[0] == 0
     policies = load_cluster(root / "etc").policies
     assert (len(policies), policies.default.erasure) == (2, ErasureScheme(2, 2))

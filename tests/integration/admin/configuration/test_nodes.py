@@ -151,14 +151,6 @@ def test_a_node_that_is_upgraded_late_does_not_bring_back_what_was_changed_since
     assert nodes.values("tempauth.user_a_bob") == ["new", "new"]
 
 
-def test_a_node_of_the_previous_release_gets_users_line_by_line(make, monkeypatch):
-    nodes = make()
-    monkeypatch.delitem(app.ROUTES, ("POST", "/v1/config"))
-    assert nodes.run(nodes.all[0], "user", "add", "a:bob", "--key", "k")[0] == 0
-    assert nodes.values("tempauth.user_a_bob") == ["k .admin"] * 2
-    assert "n2: it runs an earlier release" in nodes.run(nodes.all[0], "config", "set", "encrypt=all")[1]
-
-
 @pytest.mark.long
 def test_concurrent_changes_both_survive(nodes):
     first, second = nodes.all

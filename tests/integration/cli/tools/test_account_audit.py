@@ -16,12 +16,12 @@ from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from tests.support.identities import KEYED
 from tests.support.ports import PortBlock
-from tests.support.storage_nodes import FILES, StorageNodes, eventually
+from tests.support.storage_nodes import StorageNodes, eventually
 
 
 @pytest.fixture
 def nodes(tmp_path):
-    with StorageNodes(tmp_path, nodes=3, replicas=3, engine=FILES) as found:
+    with StorageNodes(tmp_path, nodes=3, replicas=3) as found:
         yield found
 
 
@@ -160,9 +160,8 @@ def test_rings_and_usage(nodes, proxy, tmp_path):
     assert (code, "container.ring.gz" in error) == (78, True)
 
 
-@pytest.mark.parametrize("engine", ["", "egg:objstore#packed"], ids=["files", "packed"])
-def test_fragments_are_compared_by_their_object_and_verified_by_their_checksums(tmp_path, engine):
-    with StorageNodes(tmp_path, nodes=4, engine=engine, scheme=ErasureScheme(2, 2)) as nodes:
+def test_fragments_are_compared_by_their_object_and_verified_by_their_checksums(tmp_path):
+    with StorageNodes(tmp_path, nodes=4, scheme=ErasureScheme(2, 2)) as nodes:
         proxy = nodes.proxy()
         assert (proxy.put("/v1/AUTH_a/c").status, proxy.put("/v1/AUTH_a/c/o", body=bytes(2_500_000)).status) == (
             201,

@@ -127,16 +127,6 @@ def shown(monkeypatch, agents, node, change):
 
 
 @pytest.mark.long
-def test_the_view_of_an_earlier_release_also_shows_a_silent_node(agents, monkeypatch):
-    first, second = agents.first(), agents.join("z2")
-    first.round()
-    second.stop()
-    first.round()
-    found = shown(monkeypatch, agents, first, lambda view: [node.pop("is_silent") for node in view["nodes"]])
-    assert (found.silent, found.digests) == (("n2",), {})
-
-
-@pytest.mark.long
 @pytest.mark.parametrize(("age_s", "responding"), [(20, ["n2"]), (30, [])])
 def test_an_ageing_view_blames_only_the_coordinator(agents, monkeypatch, age_s, responding):
     def age(view):

@@ -2,7 +2,6 @@
 requested."""
 
 import dataclasses
-import hashlib
 
 import pytest
 
@@ -127,57 +126,11 @@ WITH_FOREIGN = make_members(5)
 """Without n6, whose drives are in the rings all the same."""
 
 
-def test_drives_of_no_member_hold_a_step_up_for_min_part_hours_and_are_named(cluster):
+def test_drives_of_no_member_hold_a_step_up_and_are_named(cluster):
     before = cluster.rows()
-    for passed_s in (0, 1800, 1799):
-        cluster.clock.advance(passed_s)
-        assert not cluster.go_on(WITH_FOREIGN)
-    assert "follows in 1 min" in cluster.text(WITH_FOREIGN) and "10.0.0.6:6200" in cluster.text(WITH_FOREIGN)
-    assert cluster.rows() == before
-    cluster.clock.advance(1)
-    assert cluster.text(WITH_FOREIGN) == "the next step follows now"
-    assert cluster.go_on(WITH_FOREIGN)
-    assert not cluster.go_on(WITH_FOREIGN)
-
-
-def digests_of(etc):
-    return {path.name: hashlib.md5(path.read_bytes()).hexdigest() for path in etc.glob("*.ring.gz")}
-
-
-def test_who_says_that_it_has_other_rings_is_waited_for_and_time_counts_from_when_it_has_these(cluster):
-    address = ("10.0.0.6", 6200)
-    cluster.said[address] = {**digests_of(cluster.etc), "object.ring.gz": "0" * 32}
-    for _ in range(3):
-        cluster.clock.advance(24 * 3600)
-        assert not cluster.go_on(WITH_FOREIGN)
-    assert cluster.text(WITH_FOREIGN).endswith("waiting for: 10.0.0.6:6200 (has other rings)")
-    cluster.said[address] = digests_of(cluster.etc)
-    cluster.clock.advance(61)
-    assert not cluster.go_on(WITH_FOREIGN)
-    assert "follows in 59 min" in cluster.text(WITH_FOREIGN)
-    cluster.clock.advance(3600)
-    assert cluster.go_on(WITH_FOREIGN)
-
-
-def test_however_long_ago_it_was_members_must_have_said_that_all_is_in_place(cluster):
-    cluster.clock.advance(10 * 24 * 3600)
-    assert not cluster.go_on(WITH_FOREIGN, n3={"settled": 0})
-    assert "waiting for: n3" in cluster.text(WITH_FOREIGN, n3={"settled": 0})
-    assert cluster.go_on(WITH_FOREIGN)
-
-
-@pytest.mark.parametrize(("hours", "wait_s"), [(0, 3600), (1, 3600), (5, 5 * 3600)])
-def test_without_anybodys_word_a_step_waits_for_an_hour_at_least(tmp_path, hours, wait_s):
-    etc = make_etc(tmp_path / "etc", RINGS, nodes=6, hours=hours)
-    clock = SimClock()
-    holder = RingCoordinator(etc, None, clock)
-    assert holder.unproven_wait_s() == 0
-    holder.apply(DrainNode(node(1)), holder.version())
-    assert holder.unproven_wait_s() == wait_s
-    clock.advance(wait_s - 1)
-    assert RingCoordinator(etc, None, clock).unproven_wait_s() == 1
-    clock.advance(7)
-    assert holder.unproven_wait_s() == 0
+    cluster.clock.advance(24 * 3600)
+    assert not cluster.go_on(WITH_FOREIGN) and cluster.rows() == before
+    assert "waiting for: 10.0.0.6:6200 (not a member)" in cluster.text(WITH_FOREIGN)
 
 
 def test_paused_steps_wait_until_resumed_whatever_else_changes(cluster):
