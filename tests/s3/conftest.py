@@ -87,11 +87,9 @@ def endpoint(request, tmp_path_factory):
         with running_minio(program, tmp_path_factory.mktemp("minio"), USERS["main"], domain) as address:
             yield address
         return
-    engine, scheme = request.config.getoption("--engine"), request.config.getoption("--erasure")
+    scheme = request.config.getoption("--erasure")
     options = ["--nodes", node_count(scheme), "--policy", f"cold:{scheme}"] if scheme else []
-    cluster = like_a_newcomers(
-        tmp_path_factory.mktemp("s3") / "cluster", *options, *(["--engine", engine] if engine else [])
-    )
+    cluster = like_a_newcomers(tmp_path_factory.mktemp("s3") / "cluster", *options)
     for name, key in USERS.values():
         cluster.add_user(name, key, ".admin")
     add_named_keys(cluster, KMS_KEY)

@@ -62,7 +62,7 @@ def _rows(s3, bucket):
 def have_listed(s3, bucket, rows):
     """Makes the listing of a bucket's hidden container return these rows, whatever it contains.
 
-    The markers of a native upload stay listed, because it has strong consistency and they are acknowledged writes.
+    The markers of replaced parts stay listed, because they are acknowledged writes with strong consistency.
     """
     path = f"{ACCOUNT}/{hidden_container(bucket)}"
 
@@ -73,7 +73,6 @@ def have_listed(s3, bucket, rows):
         if "prefix" not in query:
             return None
         markers = [row for row in _rows(s3, bucket) if "\0again" in row["name"]]
-        markers = [row for row in markers if is_native_id(upload_of_part(row["name"]))]
         found = [row for row in rows + markers if row["name"].startswith(query["prefix"]) and not query["marker"]]
         return Response(200, {"content-type": "application/json"}, json.dumps(found).encode())
 

@@ -33,7 +33,7 @@ def upload(s3, bucket, key, headers):
 
 
 def test_nothing_that_is_whole_is_set_aside(tmp_path):
-    with StorageNodes(tmp_path, nodes=1, replicas=1, engine=FILES) as nodes:
+    with StorageNodes(tmp_path, nodes=1, replicas=1) as nodes:
         s3 = S3Site(nodes.proxy(), min_segment_size="1")
         for bucket in ("plain", "versions"):
             s3("PUT", bucket)

@@ -61,13 +61,12 @@ def other_machine(nodes, monkeypatch):
     return site(nodes)
 
 
-def versioned(s3, *, is_native=True):
-    return VersionedBucket(s3).set_versioning(is_native=is_native)
+def versioned(s3):
+    return VersionedBucket(s3).set_versioning()
 
 
 def started(s3, bucket, key="k"):
     upload = Upload(s3, bucket, key)
-    assert is_native_id(upload.id)
     assert [upload.put(1, b"one").status, upload.put(2, b"two").status] == [200, 200]
     return upload
 
@@ -229,17 +228,6 @@ def test_an_ordinary_handler_refuses_versions_that_have_appeared_since_it_was_se
     assert bucket(method, "k").status == 503
 
 
-def test_links_are_converted_with_majorities(two):
-    bucket = versioned(site(two), is_native=False)
-    for body in (b"first", b"second"):
-        bucket.put("k", body)
-    before = bucket.observed()
-    with down(two, 1):
-        hidden = f"/v1/AUTH_a/{versions_container(bucket.name)}"
-        assert two.proxy().get(hidden, {"x-backend-allow-reserved-names": "true"}).status == 503
-        assert bucket.convert_window("native").status == 503
-    assert bucket.convert("native")["format"] == "native"
-    assert bucket.observed() == before
 
 
 def test_a_deleted_bucket_with_versions_leaves_its_name_to_a_plain_one(two):

@@ -25,59 +25,6 @@ from tests.support.storage_nodes import StorageNodes
 
 LIMITS = """
                                      3x plain  3x versioned  3x locked  2+2 plain  2+2 versioned  2+2 locked
-PutObject                                   6            22         22         11             31          31
-PutObject, overwrite                        6            18         18         11             31          31
-PutObject, 256 KiB                          6            22         22         11             31          31
-PutObject, 5 MiB                            9            25         25         15             35          35
-PutObject, If-None-Match                   13            37         37         18             44          44
-PutObject, If-Match                        13            31         31         21             50          50
-CopyObject                                 10            30         30         17             43          43
-GetObject                                   2             4          4          3              6           6
-GetObject, 5 MiB                            2             4          4          3              6           6
-GetObject, range                            2             4          4          3              6           6
-GetObject, missing key                      4             6          6          3              5           5
-HeadObject                                  2             4          4          3              6           6
-GetObjectAttributes                         2             4          4          3              6           6
-PutObjectTagging                            8            12         19         10             17          27
-GetObjectTagging                            2             4          4          3              6           6
-DeleteObjectTagging                         8            12         19         10             17          27
-GetObjectAcl                                2             4          4          3              6           6
-PutObjectRetention                          -             -         23          -              -          32
-GetObjectRetention                          -             -          4          -              -           6
-PutObjectLegalHold                          -             -         23          -              -          32
-GetObjectLegalHold                          -             -          4          -              -           6
-ListObjects                                 2             2          2          2              2           2
-ListObjectsV2                               2             2          2          2              2           2
-ListObjectVersions                          2             4          4          2              4           4
-HeadBucket                                  2             2          2          2              2           2
-GetObject, version                          -             2          2          -              3           3
-DeleteObject, old version                   -            12         21          -             16          29
-DeleteObject, current version               -            26         35          -             37          50
-DeleteObject                                6            16         16          7             24          24
-DeleteObjects, 2 keys                      12            32         32         14             48          48
-CreateMultipartUpload, first               20            20         20         25             25          25
-CreateMultipartUpload                       6             6          6         11             11          11
-UploadPart                                 12            12         12         17             17          17
-UploadPart, 5 MiB                          15            15         15         21             21          21
-ListParts                                   8             8          8          8              8           8
-ListMultipartUploads                        5             5          5          5              5           5
-CompleteMultipartUpload, 3 parts           49            65         65         69             89          89
-GetObject, 3 parts                          8            10         10         12             15          15
-GetObject, range of a part                  4             6          6          6              9           9
-HeadObject, 3 parts                         2             4          4          3              6           6
-DeleteObject for good, 3 parts             19            41         50         22             50          63
-PutObject over a multipart object          19            18         18         26             31          31
-PutObject, bucket with uploads              6            22         22         11             31          31
-DeleteObject, bucket with uploads           6            16         16          7             24          24
-ListObjectsV2, bucket with uploads          2             2          2          2              2           2
-UploadPart, replacement                    46            48         48         66             68          68
-UploadPartCopy                             16            20         20         23             29          29
-AbortMultipartUpload                       19            21         21         18             20          20
-CreateBucket                                9             9          9          9              9           9
-DeleteBucket                               16            16         16         16             16          16
-"""
-NATIVE_LIMITS = """
-                                     3x plain  3x versioned  3x locked  2+2 plain  2+2 versioned  2+2 locked
 PutObject                                   6             6          6         11             11          11
 PutObject, overwrite                        6             6          6         11             11          11
 PutObject, 256 KiB                          6             6          6         11             11          11
@@ -269,13 +216,10 @@ def use_bucket(s3, recorder, names):
     return {"CreateBucket": creation, "DeleteBucket": deletion}
 
 
-@pytest.fixture(scope="module", params=[4, 6], ids=["swift", "native"])
-def stored_format(request):
-    return request.param
 
 
 @pytest.fixture(scope="module")
-def messages(tmp_path_factory, stored_format):
+def messages(tmp_path_factory):
     """The messages of each operation, by column."""
     found = {}
     with pytest.MonkeyPatch.context() as patch:
@@ -283,7 +227,7 @@ def messages(tmp_path_factory, stored_format):
         for name, scheme in SCHEMES.items():
             with (
                 StorageNodes(
-                    tmp_path_factory.mktemp("nodes"), scheme=scheme, stored_format=stored_format, **_WITHOUT_TIMEOUTS
+                    tmp_path_factory.mktemp("nodes"), scheme=scheme, **_WITHOUT_TIMEOUTS
                 ) as nodes,
                 recorded_messages(nodes) as recorder,
             ):
@@ -313,16 +257,16 @@ def table_of(messages):
     )
 
 
-def limits_of(table, column):
-    """Returns one column of a table, by operation."""
-    rows = [line.rsplit(maxsplit=len(COLUMNS)) for line in table.splitlines()[2:]]
+def limits_of(column):
+    """Returns one column of LIMITS, by operation."""
+    rows = [line.rsplit(maxsplit=len(COLUMNS)) for line in LIMITS.splitlines()[2:]]
     cells = {operation: counts[COLUMNS.index(column)] for operation, *counts in rows}
     return {operation: int(cell) for operation, cell in cells.items() if cell != "-"}
 
 
 @pytest.mark.parametrize("column", COLUMNS, ids=" ".join)
-def test_no_operation_needs_more_messages_than_the_table_allows(messages, stored_format, column):
-    limits, received = limits_of(NATIVE_LIMITS if stored_format >= 5 else LIMITS, column), messages[column]
+def test_no_operation_needs_more_messages_than_the_table_allows(messages, column):
+    limits, received = limits_of(column), messages[column]
     assert {operation for operation in received if received[operation]} == limits.keys()
     excesses = [
         "\n    ".join([f"{operation}: {len(received[operation])} messages instead of {limit}", *received[operation]])

@@ -2,7 +2,6 @@
 
 import pytest
 
-pytestmark = pytest.mark.both_formats
 
 LONG_AGO = "Fri, 01 Jan 2010 00:00:00 GMT"
 

@@ -20,7 +20,7 @@ IMPORTED = {ORIGINAL_TIME: "1000000000"}
 
 @pytest.fixture(scope="module", params=[None, ErasureScheme(2, 1)], ids=["replicas", "fragments"])
 def nodes(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=request.param, silver_engine=PACKED) as running:
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=request.param) as running:
         yield running
 
 

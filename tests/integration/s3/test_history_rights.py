@@ -7,7 +7,6 @@ from tests.support.both_apis import Site
 from tests.support.iam import Iam, allow, deny, policy
 from tests.support.replicas import OWNER, ReplicaBucket
 
-pytestmark = pytest.mark.both_formats
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,4 @@
-"""An imported version responds to the id that it had in its source, in both formats of versions."""
+"""An imported version responds to the id that it had in its source."""
 
 import json
 import zlib
@@ -38,14 +38,12 @@ UNKNOWN = "ffffffff-7f5b-4a0e-9d55-1f0c2a8e3b11"
 GUEST, SHOWN = "alt:guest", "x-amz-version-id"
 TAGS = b"<Tagging><TagSet><Tag><Key>t</Key><Value>v</Value></Tag></TagSet></Tagging>"
 long = pytest.mark.long
-formats = pytest.mark.parametrize("is_native", [True, False], ids=["native", "swift"])
-natively = pytest.mark.parametrize("is_native", [True, pytest.param(False, marks=long)], ids=["native", "swift"])
 
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
     with StorageNodes(
-        tmp_path_factory.mktemp("ids"), stored_format=6, classes=CLASSES, silver_engine=PACKED
+        tmp_path_factory.mktemp("ids"), classes=CLASSES
     ) as running:
         yield running
 
@@ -59,7 +57,7 @@ def site(nodes):
 def other_nodes(tmp_path_factory):
     """Nodes for the clients of another account, whose buckets have the same names."""
     directory = tmp_path_factory.mktemp("classes")
-    with StorageNodes(directory, stored_format=6, classes=CLASSES, silver_engine=PACKED) as running:
+    with StorageNodes(directory, classes=CLASSES) as running:
         yield running
 
 
@@ -74,10 +72,9 @@ def given(version_id):
 class Imported(ReplicaBucket):
     """The key `k` has an encrypted version OLD, the delete marker MARKER and the version NEW. `own` has their ids."""
 
-    def __init__(self, site, is_native, mode="Enabled", *, is_empty=False):
-        with patch.object(InfoCache, "keeps_entries", lambda *_: is_native):
-            super().__init__(site, mode)
-        self.is_native, self.own = is_native, {}
+    def __init__(self, site, mode="Enabled", *, is_empty=False):
+        super().__init__(site, mode)
+        self.own = {}
         if not is_empty:
             self.add(OLD, b"old", x_amz_server_side_encryption="AES256")
             self.add(MARKER, None)
@@ -105,7 +102,7 @@ class Imported(ReplicaBucket):
 
     def stored_path(self, version_id):
         name = entry_name("k", Timestamp.parse(self.own[version_id]))
-        return f"AUTH_main/{self.name}/{name}" if self.is_native else f"AUTH_main/\0versions\0{self.name}/\0{name}"
+        return f"AUTH_main/{self.name}/{name}"
 
     def assert_intact(self):
         assert self.ids() == [NEW, MARKER, OLD]
@@ -113,9 +110,8 @@ class Imported(ReplicaBucket):
         assert self.done("HEAD").headers[SHOWN] == NEW
 
 
-@formats
-def test_reads_accept_both_ids_and_show_the_imported_one(site, is_native):
-    bucket = Imported(site, is_native)
+def test_reads_accept_both_ids_and_show_the_imported_one(site):
+    bucket = Imported(site)
     bucket.assert_intact()
     assert bucket.ids(**OWN_IDS) == [bucket.own[each] for each in (NEW, MARKER, OLD)]
     for asked in (OLD, bucket.own[OLD]):
@@ -136,9 +132,8 @@ def test_reads_accept_both_ids_and_show_the_imported_one(site, is_native):
     assert bucket.read("not an id") == 400
 
 
-@formats
-def test_deletions_repeat_the_id(site, is_native):
-    bucket = Imported(site, is_native)
+def test_deletions_repeat_the_id(site):
+    bucket = Imported(site)
     for _ in range(2):
         assert bucket.done("DELETE", named(NEW)).headers[SHOWN] == NEW
     hidden = bucket.s3("GET")
@@ -154,9 +149,8 @@ def crc32_of(body):
     return b64encode(zlib.crc32(body).to_bytes(4, "big")).decode()
 
 
-@formats
-def test_a_listing_continues_after_an_imported_id(site, is_native):
-    bucket = Imported(site, is_native)
+def test_a_listing_continues_after_an_imported_id(site):
+    bucket = Imported(site)
 
     def after(version_id):
         return bucket.ids(f"key-marker=k&version-id-marker={quote(version_id, safe='')}")
@@ -167,9 +161,8 @@ def test_a_listing_continues_after_an_imported_id(site, is_native):
     assert (after(marker), after(MARKER)) == ([OLD], [NEW, OLD])
 
 
-@formats
-def test_copies_read_the_version_and_do_not_inherit_its_id(site, is_native):
-    bucket = Imported(site, is_native)
+def test_copies_read_the_version_and_do_not_inherit_its_id(site):
+    bucket = Imported(site)
     source = f"{bucket.name}/k?{named(OLD)}"
     assert bucket.done("PUT", x_amz_copy_source=source).headers["x-amz-copy-source-version-id"] == OLD
     (upload,) = texts(bucket.done("POST", "uploads"), "UploadId")
@@ -185,9 +178,8 @@ def test_copies_read_the_version_and_do_not_inherit_its_id(site, is_native):
     assert bucket.done("HEAD", key="link").headers[SHOWN] == bucket.ids("prefix=link")[0]
 
 
-@formats
-def test_the_swift_api_accepts_the_id_and_shows_timestamps(site, is_native):
-    bucket = Imported(site, is_native)
+def test_the_swift_api_accepts_the_id_and_shows_timestamps(site):
+    bucket = Imported(site)
     answer = bucket.swift("GET", f"version-id={OLD}")
     assert (answer.body, answer.headers["x-object-version-id"]) == (b"old", bucket.own[OLD])
     rows = json.loads(bucket.swift("GET", f"versions&format=json&marker=k&version_marker={NEW}", "").body)
@@ -198,9 +190,8 @@ def test_the_swift_api_accepts_the_id_and_shows_timestamps(site, is_native):
     assert [bucket.swift("DELETE", f"version-id={OLD}").status for _ in range(2)] == [204, 404]
 
 
-@natively
-def test_a_snapshot_has_the_id(site, is_native):
-    bucket = Imported(site, is_native)
+def test_a_snapshot_has_the_id(site):
+    bucket = Imported(site)
     bucket.done("PUT", "snapshots&name=s", key="")
     bucket.put(b"later")
     assert bucket.s3("DELETE", named(NEW)).status == bucket.s3("DELETE", named(bucket.own[NEW])).status >= 400
@@ -209,9 +200,8 @@ def test_a_snapshot_has_the_id(site, is_native):
     assert (bucket.read(NEW), bucket.read(OLD)) == (b"new", 404)
 
 
-@formats
-def test_the_null_version_of_the_source_responds_until_the_key_has_its_own(site, is_native):
-    bucket = Imported(site, is_native, is_empty=True)
+def test_the_null_version_of_the_source_responds_until_the_key_has_its_own(site):
+    bucket = Imported(site, is_empty=True)
     own = bucket.add("null", b"imported")
     bucket.put(b"later")
     assert (bucket.read("null"), bucket.ids()[1]) == (b"imported", own)
@@ -223,7 +213,7 @@ def test_the_null_version_of_the_source_responds_until_the_key_has_its_own(site,
 
 
 def test_a_listing_continues_after_the_null_version_of_the_source(site):
-    bucket = Imported(site, True, is_empty=True)
+    bucket = Imported(site, is_empty=True)
     for version_id in (OLD, "null", NEW):
         bucket.add(version_id, b"body")
     bucket.add(UNKNOWN, b"body", "key")
@@ -234,7 +224,7 @@ def test_a_listing_continues_after_the_null_version_of_the_source(site):
 
 
 def test_a_version_that_follows_a_delete_marker_is_listed_with_its_original_time(site):
-    bucket = Imported(site, True, is_empty=True)
+    bucket = Imported(site, is_empty=True)
     for day, (version_id, body) in enumerate({OLD: b"old", MARKER: None, NEW: b"new"}.items(), 1):
         bucket.add(version_id, body, x_amz_objstore_modified=str(day * 86_400))
     for query in ("", "list-type=2", "versions"):
@@ -244,9 +234,8 @@ def test_a_version_that_follows_a_delete_marker_is_listed_with_its_original_time
 # Permissions and locks
 
 
-@formats
-def test_a_lock_holds_under_both_ids(site, is_native):
-    bucket = Imported(site, is_native, "Locked")
+def test_a_lock_holds_under_both_ids(site):
+    bucket = Imported(site, "Locked")
     for subresource, body, version_id in (("retention", retention(), OLD), ("legal-hold", hold(), NEW)):
         answer = bucket.done("PUT", named(version_id, subresource), body, x_amz_checksum_crc32=crc32_of(body))
         assert answer.headers[SHOWN] == version_id
@@ -258,9 +247,8 @@ def test_a_lock_holds_under_both_ids(site, is_native):
     bucket.assert_intact()
 
 
-@natively
-def test_segments_are_deleted_with_the_last_manifest_that_needs_them(site, is_native):
-    bucket, segments = Imported(site, is_native, is_empty=True), ReplicaBucket(site, "")
+def test_segments_are_deleted_with_the_last_manifest_that_needs_them(site):
+    bucket, segments = Imported(site, is_empty=True), ReplicaBucket(site, "")
     segments.put(b"segment")
     manifest = json.dumps([{"path": f"/{segments.name}/k"}]).encode()
     for version_id in (OLD, NEW):
@@ -271,10 +259,9 @@ def test_segments_are_deleted_with_the_last_manifest_that_needs_them(site, is_na
         assert (segments.content(), bucket.read(version_id)) == (left, 404)
 
 
-@natively
 @pytest.mark.parametrize("in_policy", ["imported", "own"])
-def test_a_condition_on_either_id_holds_for_both(site, is_native, in_policy):
-    bucket = Imported(site, is_native)
+def test_a_condition_on_either_id_holds_for_both(site, in_policy):
+    bucket = Imported(site)
     stated, actions = (
         OLD if in_policy == "imported" else bucket.own[OLD],
         ["s3:GetObjectVersion", "s3:DeleteObjectVersion"],
@@ -305,13 +292,12 @@ def test_a_condition_on_either_id_holds_for_both(site, is_native, in_policy):
 
 
 def test_a_client_without_access_does_not_learn_which_ids_exist(site):
-    bucket = Imported(site, True)
+    bucket = Imported(site)
     assert {bucket.read(each, who) for each in (OLD, MARKER, UNKNOWN) for who in (GUEST, None)} == {403}
 
 
-@formats
-def test_only_an_administrator_gives_an_id_and_never_takes_one(site, is_native):
-    bucket = Imported(site, is_native)
+def test_only_an_administrator_gives_an_id_and_never_takes_one(site):
+    bucket = Imported(site)
     bucket.set_policy(allow("s3:*"))
     for method in ("PUT", "DELETE"):
         assert site.s3(GUEST, method, f"/{bucket.name}/k", **given(UNKNOWN)).status == 403
@@ -329,23 +315,13 @@ def test_only_an_administrator_gives_an_id_and_never_takes_one(site, is_native):
 # What the id survives
 
 
-@natively
-def test_the_id_survives_a_conversion_in_both_directions(site, is_native, monkeypatch):
-    monkeypatch.setattr(steps, "DRAIN_S", 0.0)
-    bucket = Imported(site, is_native)
-    for wanted in ("swift", "native") if is_native else ("native", "swift"):
-        while (state := json.loads(bucket.swift("POST", f"convert-versions={wanted}", "").body))["converting_to"]:
-            bucket.assert_intact()
-        assert state["format"] == wanted
-        bucket.assert_intact()
 
 
 @long
-@formats
-def test_the_id_survives_a_transition_and_a_move(other_nodes, is_native):
+def test_the_id_survives_a_transition_and_a_move(other_nodes):
     world = ClassWorld(other_nodes)
     bucket = VersionedBucket(world.s3, world.bucket(rule(move(1) + move_noncurrent(1), ANY_SIZE)))
-    bucket.set_versioning(is_native=is_native)
+    bucket.set_versioning()
     own = bucket.put("k", b"old", given(OLD))
     bucket("DELETE", "k", headers=given(UNKNOWN))
     bucket.put("k", b"new", given(NEW))
@@ -360,9 +336,8 @@ def test_the_id_survives_a_transition_and_a_move(other_nodes, is_native):
     assert [each[1] for each in bucket.versions()] == [restored, NEW, UNKNOWN, OLD]
 
 
-@formats
-def test_the_id_travels_with_a_replica(site, is_native):
-    source, target = Imported(site, True), Imported(site, is_native, is_empty=True)
+def test_the_id_travels_with_a_replica(site):
+    source, target = Imported(site), Imported(site, is_empty=True)
     (upload,) = texts(source.done("POST", "uploads", key="parts"), "UploadId")
     etag = source.done("PUT", f"partNumber=1&uploadId={upload}", b"part", "parts").headers["etag"]
     parts = (
@@ -379,9 +354,9 @@ def test_the_id_travels_with_a_replica(site, is_native):
 
 
 def test_a_sender_cannot_take_the_id_of_another_version(site):
-    source = Imported(site, True, is_empty=True)
+    source = Imported(site, is_empty=True)
     earlier = source.put(b"earlier")
-    target = Imported(site, True)
+    target = Imported(site)
     forged = [replace(each, imported_id=OLD) for each in (earlier, source.put(b"later"))]
     assert target.take(source, *forged) == ["applied"] * 2
     assert target.read(OLD) == b"old"
@@ -390,22 +365,16 @@ def test_a_sender_cannot_take_the_id_of_another_version(site):
 
 
 def test_a_target_of_an_earlier_release_gets_the_versions_without_their_ids(site, monkeypatch):
-    source, target = Imported(site, True), Imported(site, True, is_empty=True)
+    source, target = Imported(site), Imported(site, is_empty=True)
     monkeypatch.setattr(peer, "_facts_of", lambda *_: {"versions": True, "lock": False})
     assert target.take(source) == ["applied"] * 3
     assert target.ids() == source.ids(**OWN_IDS)
 
 
-def test_a_lower_format_keeps_the_ids_and_stores_no_new_ones(site, monkeypatch):
-    bucket = Imported(site, True)
-    monkeypatch.setattr(InfoCache, "stored_format", lambda _: 5)
-    bucket.assert_intact()
-    own = bucket.add(UNKNOWN, b"later")
-    assert (bucket.ids()[0], bucket.read(UNKNOWN)) == (own, 404)
 
 
 def test_a_restore_by_an_earlier_release_has_no_id_although_it_has_the_header(site, monkeypatch):
-    bucket, send = Imported(site, True), ObjectStore._send
+    bucket, send = Imported(site), ObjectStore._send
     with monkeypatch.context() as patched:
         inherited = {environ_key(IMPORTED_ID): NEW}
         patched.setattr(ObjectStore, "_send", lambda store, put, order: send(store, put | inherited, order))
@@ -428,16 +397,15 @@ def test_events_have_the_imported_id(other_nodes):
 
 
 def test_only_a_request_with_an_imported_id_reads_the_listing(nodes, site):
-    bucket = Imported(site, True)
+    bucket = Imported(site)
     for asked, reads_listing in ((bucket.own[OLD], False), (OLD, True)):
         nodes.seen.clear()
         assert bucket.read(asked) == b"old"
         assert bool(nodes.asked("container", "GET")) == reads_listing
 
 
-@formats
-def test_a_lost_version_fails_its_reads_and_can_be_deleted(nodes, site, is_native):
-    bucket = Imported(site, is_native)
+def test_a_lost_version_fails_its_reads_and_can_be_deleted(nodes, site):
+    bucket = Imported(site)
     path = bucket.stored_path(OLD)
     bucket.add(OLD, b"second")
     lose_object(nodes, path)
@@ -446,15 +414,14 @@ def test_a_lost_version_fails_its_reads_and_can_be_deleted(nodes, site, is_nativ
     assert bucket.read(OLD) == b"second"
 
 
-@natively
-def test_a_row_with_another_id_does_not_lead_to_its_version(nodes, site, is_native):
-    bucket = Imported(site, is_native)
+def test_a_row_with_another_id_does_not_lead_to_its_version(nodes, site):
+    bucket = Imported(site)
     damage_row(nodes, bucket.stored_path(NEW), f"etag = replace(etag, '{NEW}', 'nbver-6')")
     assert bucket.read("nbver-6") == bucket.s3("DELETE", named("nbver-6")).status == 503
 
 
 def test_a_listing_that_has_lost_rows_does_not_deny_the_version(nodes, site):
-    bucket = Imported(site, True)
+    bucket = Imported(site)
     damage_row(nodes, bucket.stored_path(OLD), None)
     with closing(Replicas(nodes, "container")) as replicas:
         for position in range(3):
@@ -466,7 +433,7 @@ def test_a_listing_that_has_lost_rows_does_not_deny_the_version(nodes, site):
 @long
 def test_a_replica_that_has_missed_the_row_does_not_hide_the_version(nodes, site):
     for number in range(4):
-        bucket = Imported(site, True, is_empty=True)
+        bucket = Imported(site, is_empty=True)
         bucket.add(NEW, b"first")
         with Away(nodes, number, "containers"):
             bucket.add(OLD, b"old")

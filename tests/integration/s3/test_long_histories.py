@@ -15,7 +15,6 @@ from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas
 from tests.support.long_history import FIRST_S, LongHistory
 
-pytestmark = pytest.mark.swift_format
 
 SHAPES = {"deleted": (900, 1, 900), "mostly deleted": (900, 1, 30), "one key": (1, 900, 1), "many keys": (12, 80, 1)}
 """The number of keys, the versions of each, and the interval between the keys that are not deleted."""

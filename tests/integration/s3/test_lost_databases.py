@@ -32,7 +32,6 @@ from tests.support.store_check import accept_all_losses, check_store
 
 A, B, C = ALL = range(3)
 ACCOUNT = ("AUTH_main",)
-EVERY_FORMAT = pytest.mark.parametrize("number", [4, 6])
 
 
 def zero_header(database):
@@ -63,11 +62,9 @@ def remove_directory(database):
 class World:
     """A bucket with the key `a`, and a policy that denies reads of `secret`. Replicas are given by their positions."""
 
-    def __init__(self, stack, nodes, number):
+    def __init__(self, stack, nodes):
         self.stack, self.nodes = stack, nodes
         self.replicas = {kind: stack.enter_context(closing(Replicas(nodes, kind))) for kind in ("account", "container")}
-        for each in self.replicas.values():
-            each.databases.stored_format = number
         self.bucket = Bucket(Site(nodes.proxy()), is_versioned=False)
         self.names = (*ACCOUNT, self.bucket.name)
         self.bucket.put("a", b"a")
@@ -144,9 +141,9 @@ def make(tmp_path, monkeypatch):
     monkeypatch.setattr(healing, "IN_FLIGHT_S", 0.0)
     with ExitStack() as stack:
 
-        def make(count, number=6, replicas=3, **settings):
-            nodes = StorageNodes(tmp_path, nodes=count, replicas=replicas, stored_format=number, **settings)
-            return World(stack, stack.enter_context(nodes), number)
+        def make(count, replicas=3, **settings):
+            nodes = StorageNodes(tmp_path, nodes=count, replicas=replicas, **settings)
+            return World(stack, stack.enter_context(nodes))
 
         yield make
 
@@ -154,9 +151,8 @@ def make(tmp_path, monkeypatch):
 # Tolerated damage
 
 
-@EVERY_FORMAT
-def test_one_lost_replica_is_invisible_and_heals_only_from_both_others(make, number):
-    world = make(3, number, error_suppression_limit="1")
+def test_one_lost_replica_is_invisible_and_heals_only_from_both_others(make):
+    world = make(3, error_suppression_limit="1")
     world.add_row("b", (A, C))
     world.harm(quarantine)
     world.nodes.refuses = lambda kind, node, environ: (kind, node) == ("container", world.node(C).id)
@@ -388,23 +384,20 @@ def test_an_anonymous_request_gets_503_while_the_drives_are_refused(make):
 # Accounts
 
 
-@pytest.mark.parametrize(
-    ("number", "harm"), [(6, zero_header), (6, remove_directory), (5, zero_header), (5, remove_directory)]
-)
-def test_a_lost_account_keeps_its_buckets_and_its_deny_policies(make, number, harm):
-    world = make(1, number)
+@pytest.mark.parametrize("harm", [zero_header, remove_directory])
+def test_a_lost_account_keeps_its_buckets_and_its_deny_policies(make, harm):
+    world = make(1)
     document = policy(allow("*"), deny("s3:GetObject", f"arn:aws:s3:::{world.bucket.name}/a"))
     (iam := Iam(world.bucket.site))("CreateUser", UserName="owner")
     iam("PutUserPolicy", UserName="owner", PolicyName="p", PolicyDocument=document)
     world.bucket.put("b", b"b")
     world.harm(harm, names=ACCOUNT)
-    is_witnessed = (number, harm) != (5, remove_directory)
-    assert (world.get("a"), world.get("b")) == ((403, 200) if is_witnessed else ("damaged", "damaged"))
+    assert (world.get("a"), world.get("b")) == (403, 200)
     created = world.bucket.site.s3(OWNER, "PUT", "/another")
-    assert outcome(created) == ("damaged" if (number, harm) == (5, zero_header) else 200)
+    assert outcome(created) == 200
     world.restart_proxy()
     assert (world.get("a"), world.get("b")) == (403, 200)
-    assert outcome(world.bucket.site.s3(OWNER, "GET", "/")) == ("damaged" if is_witnessed else 200)
+    assert outcome(world.bucket.site.s3(OWNER, "GET", "/")) == "damaged"
 
 
 @pytest.mark.parametrize("number", [1, 3])
@@ -431,9 +424,8 @@ def test_one_lost_replica_of_an_account_heals(make):
 # Other drives
 
 
-@EVERY_FORMAT
-def test_a_backfill_passes_on_a_marker_that_has_no_source(make, number):
-    world = make(3, number)
+def test_a_backfill_passes_on_a_marker_that_has_no_source(make):
+    world = make(3)
     world.add_row("b", (A, C))
     world.replace_drive(C)
     world.harm(quarantine)
@@ -491,16 +483,6 @@ def test_a_damaged_copy_is_a_witness_but_restores_nothing(make):
     assert losses.end_loss(world.database()) and not world.copy().exists()
 
 
-def test_earlier_formats_get_no_copies_and_lowering_removes_them(make):
-    world = make(1, 5)
-    drive = world.database().location.device_path
-    world.replicate([A])
-    assert not Path(drive, second_copy.DIRECTORY).exists()
-    world.replicas["container"].databases.stored_format = 6
-    world.replicate([A])
-    assert world.copy().exists()
-    assert second_copy.remove_all(Fs(), drive) == 2  # The other one belongs to the table of names.
-    assert not Path(drive, second_copy.DIRECTORY).exists()
 
 
 def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, monkeypatch):

@@ -50,7 +50,6 @@ class World:
             self.replicators += [self._database_replicator(each, node) for each in self.replicas]
 
     def _database_replicator(self, replicas, node):
-        replicas.databases.stored_format = self.nodes.stored_format
         replicator, cache = replicas.replicator(node), self.nodes.directory / f"cache{node}"
         states = SyncStateStore(self.nodes.device_root(node), cache, replicas.databases.kind.datadir, replicas.clock)
         peers = replicator.sender.peers

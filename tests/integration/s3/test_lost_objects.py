@@ -36,6 +36,7 @@ from tests.support.clock import SimClock
 from tests.support.drive_objects import DriveObjects
 from tests.support.new_drive import move_to_new_drive
 from tests.support.object_lock import versioning
+from tests.support.packed import lower_threshold
 from tests.support.reconstruction import CodedDrives, daemon_context
 from tests.support.replication import run_pass
 from tests.support.storage_nodes import FILES, StorageNodes
@@ -45,12 +46,13 @@ LAYOUTS = {
     "single": {"nodes": 1, "replicas": 1},
     "replicas": {},
     "2+2": {"scheme": ErasureScheme(2, 2)},
-    "files": {"engine": FILES, "stored_format": 4},
+    "files": {},
 }
 SPARE = {"single": 0, "replicas": 2, "2+2": 2, "files": 2}
 """The number of copies that a read can do without."""
-NATIVE = ("single", "replicas", "2+2")
-OLD, NEW, NEXT, DAMAGED = b"old" * 50, b"new" * 50, b"next", "damaged"
+IN_VOLUMES = ("single", "replicas", "2+2")
+"""The layouts whose bodies are below the packing threshold."""
+OLD, NEW, NEXT, DAMAGED = b"old" * 22_000, b"new" * 22_000, b"next", "damaged"
 TAGS = b"<Tagging><TagSet><Tag><Key>color</Key><Value>red</Value></Tag></TagSet></Tagging>"
 
 
@@ -160,6 +162,8 @@ def world(tmp_path, monkeypatch):
     with ExitStack() as stack:
 
         def make(layout, *, is_versioned=False):
+            if layout not in IN_VOLUMES:
+                lower_threshold(monkeypatch)
             nodes = stack.enter_context(StorageNodes(tmp_path, **LAYOUTS[layout]))
             return World(stack, nodes, layout, is_versioned)
 
@@ -167,8 +171,7 @@ def world(tmp_path, monkeypatch):
 
 
 def both_kinds(*layouts):
-    cases = [(layout, False) for layout in layouts]
-    cases += [pytest.param(layout, True, marks=pytest.mark.native_format) for layout in layouts if layout in NATIVE]
+    cases = [(layout, is_versioned) for is_versioned in (False, True) for layout in layouts]
     return pytest.mark.parametrize(("layout", "is_versioned"), cases)
 
 
@@ -214,20 +217,6 @@ def test_a_write_without_an_intact_copy_fails_reads_until_it_is_replaced(world, 
         assert store.marked() == []
 
 
-@pytest.mark.parametrize("method", ["PUT", "DELETE"])
-@pytest.mark.parametrize("is_link", [True, False], ids=["link", "unversioned"])
-def test_in_swifts_format_a_lost_link_can_be_replaced_but_an_object_must_first_be_kept(world, method, is_link):
-    store = world("files")
-    assert store.bucket("PUT", "?versioning", versioning("Enabled")).status == 200
-    kept = store.bucket.put("a", NEW) if is_link else None
-    store.quarantine(store.all)
-    assert store.get() == outcome(store.bucket("PUT", "/a", NEXT, if_none_match="*")) == DAMAGED
-    changed = outcome(store.bucket(method, "/a", NEXT * (method == "PUT")))
-    if is_link:
-        assert (changed, store.get()) == ((200, NEXT) if method == "PUT" else (204, 404))
-        assert store.get(f"?versionId={kept}") == NEW
-    else:
-        assert changed == store.get() == DAMAGED
 
 
 @both_kinds(*LAYOUTS)
@@ -291,7 +280,6 @@ def test_a_lost_tombstone_still_deletes(world, layout, is_versioned):
     assert store.get() == (OLD if is_versioned else 404)
 
 
-@pytest.mark.native_format
 @pytest.mark.parametrize("layout", ["replicas", "2+2"])
 def test_a_backfill_carries_the_markers(world, layout):
     store = world(layout, is_versioned=True)
@@ -315,7 +303,7 @@ def test_a_marker_ends_if_its_write_cannot_have_been_acknowledged(world, monkeyp
     assert (store.marked(), store.get()) == (([], NEW) if is_ended else (holders, DAMAGED))
 
 
-@both_kinds(*NATIVE)
+@both_kinds(*IN_VOLUMES)
 def test_the_listing_shows_what_truncated_logs_have_lost(world, layout, is_versioned):
     store = world(layout, is_versioned=is_versioned)
     store.bucket.put("b", OLD)
@@ -330,7 +318,7 @@ def test_the_listing_shows_what_truncated_logs_have_lost(world, layout, is_versi
     assert store.get() == OLD
 
 
-@both_kinds(*NATIVE)
+@both_kinds(*IN_VOLUMES)
 def test_conditions_and_registers_work_while_reads_are_compared_with_the_listing(world, layout, is_versioned):
     store = world(layout, is_versioned=is_versioned)
     registers = SealedRegisters(store.nodes.proxy().app, [bytes(32)], ".iam", "directories", "test")

@@ -4,7 +4,6 @@ import pytest
 
 from tests.support.lifecycle import LifecycleWorld
 
-pytestmark = pytest.mark.both_formats
 
 
 @pytest.mark.parametrize("headers", [{}, {"range": "bytes=5-9"}, {"if-none-match": "*"}, {"if-match": '"other"'}])

@@ -7,7 +7,6 @@ import pytest
 from tests.support.lifecycle import LifecycleWorld
 from tests.support.object_lock import versioning
 
-pytestmark = pytest.mark.both_formats
 
 
 @pytest.mark.parametrize("null_is_marker", [False, True])
@@ -23,7 +22,7 @@ def test_a_swift_put_replaces_the_null_version_while_versioning_is_suspended(nod
 
     assert world.s3.swift.put(f"/v1/AUTH_a/{bucket}/k", body=b"new").status == 201
     listed = world.s3("GET", bucket, query={"versions": ""}).texts("VersionId")
-    if nodes.stored_format >= 5 and not null_is_marker:  # The native format keeps a noncurrent one under its timestamp.
+    if not null_is_marker:  # A noncurrent null version stays under its timestamp.
         assert world.s3("GET", bucket, "k", query={"versionId": listed.pop()}).body == b"from before versioning"
     assert listed == ["null", kept]
 

@@ -10,10 +10,10 @@ from objstore.object.handlers import post
 from objstore.proxy.consistency.promises import PromiseRound
 from objstore.proxy.write import fragment_write
 from objstore.runtime import green
+from tests.support.packed import lower_threshold
 from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import FILES, PACKED, StorageNodes, eventually
 
-pytestmark = pytest.mark.both_formats
 
 TAGS = b"<Tagging><TagSet><Tag><Key>scanned</Key><Value>yes</Value></Tag></TagSet></Tagging>"
 ENABLED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
@@ -22,8 +22,8 @@ NEW = {"x-amz-meta-name": "new"}
 
 
 @pytest.fixture(scope="module", params=[None, ErasureScheme(2, 2)], ids=["3x", "2+2"])
-def s3(request, tmp_path_factory, stored_format):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=request.param, stored_format=stored_format) as nodes:
+def s3(request, tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=request.param) as nodes:
         yield S3Site(nodes.proxy())
 
 
@@ -84,8 +84,9 @@ def test_a_version_that_becomes_current_meanwhile_keeps_its_metadata(s3):
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("engine", [PACKED, FILES], ids=["packed", "files"])
-def test_an_upload_that_is_prepared_meanwhile_keeps_its_metadata(tmp_path, monkeypatch, engine):
+@pytest.mark.parametrize("body", [b"new", b"new" * 70_000], ids=["packed", "files"])
+def test_an_upload_that_is_prepared_meanwhile_keeps_its_metadata(tmp_path, monkeypatch, body):
+    lower_threshold(monkeypatch)
     finish, steps, uploads = fragment_write._finish, [], []
 
     def pause_before_the_commit(*arguments, **options):
@@ -98,10 +99,10 @@ def test_an_upload_that_is_prepared_meanwhile_keeps_its_metadata(tmp_path, monke
         if environ["REQUEST_METHOD"] == "POST":
             s3.swift.faults.clear()
             monkeypatch.setattr(fragment_write, "_finish", pause_before_the_commit)
-            green.spawn(lambda: uploads.append(s3("PUT", bucket, "k", headers=NEW, body=b"new").status))
+            green.spawn(lambda: uploads.append(s3("PUT", bucket, "k", headers=NEW, body=body).status))
             eventually(lambda: "prepared" in steps, "the upload is prepared")
 
-    with StorageNodes(tmp_path, engine=engine, scheme=ErasureScheme(2, 2)) as nodes:
+    with StorageNodes(tmp_path, scheme=ErasureScheme(2, 2)) as nodes:
         s3 = S3Site(nodes.proxy())
         bucket = s3.bucket()
         assert s3("PUT", bucket, "k", headers=OLD, body=b"old").status == 200
@@ -110,7 +111,7 @@ def test_an_upload_that_is_prepared_meanwhile_keeps_its_metadata(tmp_path, monke
         steps.append("tagged")
         eventually(lambda: uploads == [200], "the upload has ended")
         found = s3("GET", bucket, "k")
-    assert (found.body, found.headers["x-amz-meta-name"]) == (b"new", "new")
+    assert (found.body, found.headers["x-amz-meta-name"]) == (body, "new")
 
 
 def versioned_bucket(s3):
@@ -141,8 +142,8 @@ def before_the_next(s3, method, mark, action):
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("is_early", [True, False], ids=["before the link is read", "after that"])
-def test_the_response_names_the_version_that_has_got_the_tags(s3, stored_format, is_early):
+@pytest.mark.parametrize("is_early", [True, False], ids=["after the read", "before the POST"])
+def test_the_response_names_the_version_that_has_got_the_tags(s3, is_early):
     bucket, versions = versioned_bucket(s3), []
 
     def upload():
@@ -152,9 +153,7 @@ def test_the_response_names_the_version_that_has_got_the_tags(s3, stored_format,
     after_the_read(s3, upload) if is_early else before_the_next(s3, "POST", "", upload)
     named = s3("PUT", bucket, "k", query={"tagging": ""}, body=TAGS).headers["x-amz-version-id"]
     tags = {each: s3("GET", bucket, "k", query={"tagging": "", "versionId": each}).body for each in versions}
-    # In the native format, the POST itself finds the current version, as there is no link to read first.
-    expected = versions[is_early or stored_format >= 5]
-    assert [each for each in versions if b"scanned" in tags[each]] == [named] == [expected]
+    assert [each for each in versions if b"scanned" in tags[each]] == [named] == versions[1:]
 
 
 @pytest.mark.long

@@ -22,13 +22,8 @@ from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
 from tests.support.storage_nodes import StorageNodes, eventually
 
-pytestmark = pytest.mark.both_formats
 
 
-@pytest.fixture(scope="module")
-def nodes(tmp_path_factory, stored_format):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=stored_format) as running:
-        yield running
 
 
 def create(s3, bucket, kind):

@@ -1,4 +1,4 @@
-"""The null entry of a bucket in the native format of versions, when versions arrive from another cluster."""
+"""The null entry of a bucket, when versions arrive from another cluster."""
 
 from dataclasses import replace
 
@@ -13,7 +13,7 @@ from tests.support.storage_nodes import StorageNodes
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=5) as nodes:
+    with StorageNodes(tmp_path_factory.mktemp("nodes")) as nodes:
         yield site_with_own_secrets(nodes.proxy(), min_segment_size="1")
 
 

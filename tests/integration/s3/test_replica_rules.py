@@ -21,14 +21,10 @@ TODAY_S = int(time.time())
 
 
 @pytest.fixture(scope="module")
-def sites(tmp_path_factory):
-    with nodes_by_format(tmp_path_factory) as found:
-        yield {each: site_with_own_secrets(nodes.proxy(), min_segment_size="1") for each, nodes in found.items()}
+def site(nodes):
+    return site_with_own_secrets(nodes.proxy(), min_segment_size="1")
 
 
-@pytest.fixture(scope="module", params=[4, 5], ids=["swift", "native"])
-def site(sites, request):
-    return sites[request.param]
 
 
 @pytest.fixture

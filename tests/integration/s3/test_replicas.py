@@ -23,16 +23,7 @@ from objstore.object_access.bound import BoundStore
 from objstore.object_access.store import InDoubt
 from objstore.object_layer.versions.key import KeyVersions
 from objstore.wire.object_read import CHANGED
-from tests.support.replicas import (
-    FORMAT_PAIRS,
-    OWNER,
-    ReplicaBucket,
-    formats_of,
-    nodes_by_format,
-    only_swift_format,
-    site_with_own_secrets,
-    texts,
-)
+from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
 
 SECRET = bytes(range(32))
 CUSTOMER = {
@@ -44,23 +35,13 @@ LARGE = random.Random(1).randbytes(300_000)
 MONTH_S = 30 * 86400
 
 
+
+
+
+
 @pytest.fixture(scope="module")
-def all_sites(tmp_path_factory):
-    with nodes_by_format(tmp_path_factory) as found:
-        yield {
-            stored_format: [site_with_own_secrets(nodes.proxy(), min_segment_size="1") for _ in range(2)]
-            for stored_format, nodes in found.items()
-        }
-
-
-@pytest.fixture(params=FORMAT_PAIRS)
-def formats(request):
-    return request.param
-
-
-@pytest.fixture
-def sites(all_sites, formats):
-    return [all_sites[stored_format][side] for side, stored_format in enumerate(formats_of(formats))]
+def sites(nodes):
+    return [site_with_own_secrets(nodes.proxy(), min_segment_size="1") for _ in range(2)]
 
 
 @pytest.fixture
@@ -88,7 +69,6 @@ def stored_state(bucket):
     root = "/v1/AUTH_main/"
     names = [f"{bucket.name}/{null_name('k')}"]
     for each in bucket.source.versions("k"):
-        names.append(f"{versions_container(bucket.name)}/{version_name('k', each.time)}")
         names.append(f"{bucket.name}/{entry_name('k', each.time)}")
     headers = {"x-backend-allow-reserved-names": "true"}
     return [bucket.site.system.head(root + name, headers, query="symlink=get").headers.get(CHANGED) for name in names]
@@ -322,49 +302,8 @@ def test_a_local_write_follows_a_replica_from_a_clock_that_is_ahead(pair, mode):
 # The source
 
 
-@pytest.mark.long
-@only_swift_format
-def test_the_version_of_a_refused_write_is_hidden_and_then_withdrawn(pair, monkeypatch):
-    a, b = pair()
-    first, link, seen = a.put(b"1"), KeyVersions.link, []
-
-    def lose_race(key, version, order):
-        monkeypatch.undo()
-        monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_WAITS_S", ())
-        assert a.source.versions("k") == [first]
-        with pytest.raises(SourceUnavailable):
-            a.source.version("k", version.at.normal)
-        a.put(b"2")
-        seen.append(a.source.version("k", version.at.normal))
-        b.take(a)
-        return link(key, version, order)
-
-    monkeypatch.setattr(KeyVersions, "link", lose_race)
-    assert a.s3("PUT", body=b"refused", if_match=first.etag).status == 412
-
-    withdrawn = a.source.version("k", seen[0].id)
-    assert withdrawn.is_withdrawn and not a.delete(a.put(key="other"), key="other").is_withdrawn
-    assert b.take(a, withdrawn) == ["applied"] and b.history() == a.history()
 
 
-@pytest.mark.long
-@only_swift_format
-def test_the_source_gives_up_on_a_failed_write_whose_id_is_ahead_of_its_clock(pair, monkeypatch):
-    a, b = pair()
-    b.take(a, shifted(a.put(), 600))
-    ids = []
-
-    def fail(key, version, order):
-        ids.append(version.at.normal)
-        return InDoubt(call(page(503), key.environ))
-
-    monkeypatch.setattr(KeyVersions, "link", fail)
-    monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_WAITS_S", ())
-    assert b.s3("PUT", body=b"left over").status == 503
-    with pytest.raises(SourceUnavailable):
-        b.source.version("k", ids[0])
-    monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_S_MAX", 0.0)
-    assert b.source.version("k", ids[0]) is None
 
 
 @pytest.mark.long

@@ -13,11 +13,11 @@ from tests.integration.s3.test_earlier_states import body_at, listed, now, set_v
 from tests.support.encryption import encrypting
 from tests.support.object_filters import fails
 from tests.support.object_lock import LockedBucket, hold, retained
+from tests.support.packed import lower_threshold
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
 from tests.support.storage_nodes import FILES, StorageNodes
 
-pytestmark = pytest.mark.both_formats
 
 BODY = b"0123456789" * 100
 TAGS = b"<Tagging><TagSet><Tag><Key>later</Key><Value>tag</Value></Tag></TagSet></Tagging>"
@@ -91,8 +91,10 @@ def described(reply):
 
 
 @pytest.fixture
-def nodes_of_kind(nodes, tmp_path, kind):
-    other = {"erasure coding": {"scheme": ErasureScheme(2, 2)}, "files": {"engine": FILES}}.get(kind)
+def nodes_of_kind(nodes, tmp_path, monkeypatch, kind):
+    if kind == "files":
+        lower_threshold(monkeypatch)
+    other = {"erasure coding": {"scheme": ErasureScheme(2, 2)}}.get(kind)
     with StorageNodes(tmp_path, **other) if other else nullcontext(nodes) as running:
         yield running
 
@@ -103,13 +105,14 @@ def test_a_restored_version_equals_the_old_one_before_and_after_that_is_deleted(
     inside = encrypting if kind in ("encrypted", "customer key") else lambda app: app
     key = History(S3Site(nodes_of_kind.proxy(), inside=inside, allow_sse_c_over_http="true"))
     reading = {"x-amz-checksum-mode": "ENABLED", **(CUSTOMER_KEY if kind == "customer key" else {})}
-    old = key.put(headers=METADATA | reading)
+    body = BODY * (100 if kind == "files" else 1)
+    old = key.put(body, headers=METADATA | reading)
     before, swift_before = described(key.get(headers=reading)), key.s3.swift.head(f"{key.path}/k").headers
     assert "x-amz-checksum-crc64nvme" in before[1]
     damage = key.put(b"damage")
 
     new = key.restore(old)
-    assert (key.versions(), key.stored_bytes()) == ([new, damage, old], len(BODY) + 6)
+    assert (key.versions(), key.stored_bytes()) == ([new, damage, old], len(body) + 6)
     assert described(key.get(old, reading)) == described(key.get(headers=reading)) == before
     assert (
         key.s3.swift.head(f"{key.path}/k", query=f"version-id={old}").headers["x-timestamp"]
@@ -122,9 +125,9 @@ def test_a_restored_version_equals_the_old_one_before_and_after_that_is_deleted(
         assert key.get(headers=reading, method="HEAD").headers["last-modified"] == modified
         for query in ({}, {"versions": ""}):
             page = key.s3("GET", key.bucket, query=query)
-            assert (page.texts("Size")[0], page.texts("ETag")[0]) == (str(len(BODY)), before[1]["etag"])
+            assert (page.texts("Size")[0], page.texts("ETag")[0]) == (str(len(body)), before[1]["etag"])
         assert key.delete(old) == 204
-    assert (key.versions(), key.stored_bytes()) == ([new, damage], len(BODY) + 6)
+    assert (key.versions(), key.stored_bytes()) == ([new, damage], len(body) + 6)
     assert (key.delete(new), key.stored_bytes()) == (204, 6)
 
 
@@ -210,15 +213,14 @@ def test_a_restore_leaves_history_as_it_was_and_needs_no_repetition(key):
     assert {len(row["hash"]) for row in rows} == {32}
 
 
-@pytest.mark.swift_format
 @pytest.mark.long
-@pytest.mark.parametrize("when", ["before the request", "before the link"])
+@pytest.mark.parametrize("when", ["before the request", "before the write"])
 def test_a_stale_plan_does_not_replace_a_clients_write(key, when):
     old = key.put()
     key.delete()
     (row,) = key.changes("now", "trash")
-    if when == "before the link":
-        key.before("POST", "\0versions", lambda: key.put(b"client"))
+    if when == "before the write":
+        key.before("PUT", "/k", lambda: key.put(b"client"))
     else:
         key.put(b"client")
 
@@ -227,17 +229,6 @@ def test_a_stale_plan_does_not_replace_a_clients_write(key, when):
     assert (key.get().body, len(key.versions())) == (b"client", 3)
 
 
-@pytest.mark.swift_format
-@pytest.mark.sampled
-@pytest.mark.parametrize("step", ["PUT", "POST"])
-def test_a_deletion_during_a_restore_leaves_no_version_without_a_body(key, step):
-    key.restore(key.put(b"flags the bucket"))
-    old = key.put()
-    key.put(b"damage")
-    key.before(step, "\0versions", lambda: key.delete(old))
-
-    assert key.restore(old) == 503
-    assert (key.get().body, len(key.versions())) == (b"damage", 3)
 
 
 @pytest.mark.long
@@ -279,11 +270,10 @@ def test_a_pipeline_without_keys_does_not_delete_an_encrypted_body_that_is_share
     assert (s3("DELETE", key.bucket, "k", query={"versionId": old}).status, key.get().body) == (503, BODY)
 
 
-@pytest.mark.swift_format
 def test_the_old_version_stays_if_its_body_cannot_be_copied(key):
     old = key.put()
     key.restore(old)
-    key.s3.swift.faults.append(fails("PUT", "\0versions"))
+    key.s3.swift.faults.append(fails("PUT", "/k"))
     assert (key.delete(old), key.get().body, key.get(old).body) == (503, BODY, BODY)
 
 

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from objstore.core.entries import entry_name
 from objstore.core.uploads import hidden_container
 from objstore.http.wsgi.response import page
 from objstore.object_layer.service import ObjectService
@@ -17,9 +18,9 @@ from tests.support.iam import Iam, allow, deny, policy
 from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
 from tests.support.s3_uploads import wanted
 
-pytestmark = pytest.mark.both_formats
 
 ENCRYPTION, KEY_ID = "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id"
+_RESERVED = {"x-backend-allow-reserved-names": "true"}
 AES256, KMS = (
     "<SSEAlgorithm>AES256</SSEAlgorithm>",
     "<SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>named</KMSMasterKeyID>",
@@ -54,16 +55,14 @@ def deny_puts(bucket, condition):
 def stored_bodies(nodes, container):
     """Returns the bodies in a hidden container as the drives have them."""
     proxy, path = nodes.proxy(), f"/v1/AUTH_main/{container}"
-    allowed = {"x-backend-allow-reserved-names": "true"}
-    return [proxy.get(f"{path}/{row['name']}", allowed).body for row in json.loads(proxy.get(path, allowed).body)]
+    return [proxy.get(f"{path}/{row['name']}", _RESERVED).body for row in json.loads(proxy.get(path, _RESERVED).body)]
 
 
-def test_restores_stay_within_a_quota_also_after_the_old_version_is_deleted(nodes, site, bucket):
+def test_restores_stay_within_a_quota_also_after_the_old_version_is_deleted(site, bucket):
     old = bucket.put(BODY)
     site.swift(OWNER, "POST", f"/{bucket.name}", x_container_meta_quota_bytes=str(len(BODY) * 5 // 2))
     assert [restore(bucket, old) for _ in range(3)] == [201, 413, 413]
-    # Only Swift's format can make a version current without adding one.
-    assert restore(bucket, old, query="") == (201 if nodes.stored_format == 4 else 413)
+    assert restore(bucket, old, query="") == 413
     bucket.delete(old)
     assert site.swift(OWNER, "HEAD", f"/{bucket.name}").headers["x-container-bytes-used"] == str(len(BODY))
 
@@ -88,14 +87,15 @@ def test_a_restored_version_has_the_stronger_of_its_own_and_the_default_encrypti
     assert (found.body, found.headers[ENCRYPTION], found.headers.get(KEY_ID)) == (BODY, *expected)
 
 
-@pytest.mark.swift_format
 @pytest.mark.long
 def test_a_proxy_that_encrypts_everything_encrypts_a_restored_version(nodes, bucket):
     old = bucket.put(BODY)
     bucket.site = Site(nodes.proxy(), inside=partial(encrypting, secrets={None: bytes(32)}))
     assert restore(bucket, old) == 201
     assert bucket.done("GET").headers[ENCRYPTION] == "AES256" and bucket.content() == BODY
-    assert [body == BODY for body in stored_bodies(nodes, f"\0versions\0{bucket.name}")] == [False, True]
+    names = [entry_name("k", each.time) for each in bucket.source.versions("k")]
+    stored = [nodes.proxy().get(f"/v1/AUTH_main/{bucket.name}/{name}", _RESERVED).body for name in sorted(names)]
+    assert [(len(body), body == BODY) for body in stored] == [(len(BODY), False), (len(BODY), True)]
 
 
 @pytest.mark.sampled

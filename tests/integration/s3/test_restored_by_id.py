@@ -1,6 +1,5 @@
 """A version that Swift's PUT ?version-id has made current again counts as current from then until it is replaced.
 
-In the native format, that request adds a version, which must have the same effects.
 The daemons' clocks only run ahead, so each test writes the old versions with their original times.
 """
 
@@ -16,7 +15,6 @@ from tests.support.lifecycle import DAY_S, LifecycleWorld, noncurrent, rule
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
 
-pytestmark = pytest.mark.both_formats
 
 ACCOUNT = "/v1/AUTH_a"
 
@@ -43,8 +41,7 @@ class Key:
 
     def make_current(self, version, headers=()):
         reply = self.swift.put(self.path, dict(headers), query=f"version-id={version}")
-        keeps_id = self.world.nodes.stored_format == 4
-        assert (reply.status, reply.headers["x-object-version-id"] == version) == (201, keeps_id)
+        assert (reply.status, reply.headers["x-object-version-id"] == version) == (201, False)
 
     def bodies(self):
         versions = [each for each in self.world.versions(self.bucket) if each != "marker"]
@@ -136,14 +133,6 @@ def test_it_outlasts_an_expiry_time_that_came_with_it(world):
     assert key.bodies_after(6)[0] == b"good" and key.changes("now", "trash") == [b"good"]
 
 
-@pytest.mark.swift_format
-def test_earlier_states_find_it_in_a_long_history(world, monkeypatch):
-    monkeypatch.setattr("objstore.object_layer.versions.history._FEW_ROWS", 2)
-    key = Key(world)
-    for _ in range(3):
-        world.put(key.bucket, "k")
-    key.make_current(key.good)
-    assert (body_at(world.s3, key.bucket, "k", "now"), key.changes("now")) == (b"good", [])
 
 
 def test_each_of_several_such_restores_has_its_period(world):
@@ -174,32 +163,7 @@ def test_a_version_that_is_current_again_after_a_deletion_by_id_needs_no_copy(wo
     assert (key.bodies_after(6), key.changes("now", "trash")) == ([b"good"], [b"good"])
 
 
-@pytest.mark.swift_format
-@pytest.mark.parametrize("reading", [{}, CUSTOMER_KEY], ids=["encrypted", "customer key"])
-def test_an_encrypted_version_is_kept_only_by_a_pipeline_with_keys(world, reading):
-    key = History(S3Site(world.nodes.proxy(), inside=encrypting, allow_sse_c_over_http="true"))
-    old = key.put(headers=METADATA | reading)
-    before = described(key.get(headers=reading))
-    key.put(b"damage")
-    assert key.s3.swift.put(f"{key.path}/k", query=f"version-id={old}").status == 201
-
-    assert world.s3("DELETE", key.bucket, "k").status == 503
-    assert key.delete() == 204
-    (lost,) = key.changes("now", "trash")
-    assert described(key.get(lost["version_id"], reading)) == before
 
 
-@pytest.mark.swift_format
-def test_a_refused_write_adds_no_version(world):
-    key = Key(world)
-    key.make_current(key.good)
-    assert world.s3("PUT", key.bucket, "k", body=b"new", headers={"if-none-match": "*"}).status == 412
-    assert key.bodies() == [b"bad", b"good"]
 
 
-@pytest.mark.swift_format
-def test_an_imported_version_stays_the_newest(world):
-    key = Key(world)
-    key.make_current(key.good)
-    key.put_in_the_past(b"imported", 18)
-    assert key.bodies() == [b"imported", b"bad", b"good"]

@@ -21,14 +21,9 @@ OURS, SWIFTS, NUMBERED, ANY = "{}/objstore/1-4-2/0000000{}", "{}/slo/1.5/4/2/000
 NAMES = [OURS, *(pytest.param(each, marks=LONG) for each in (SWIFTS, NUMBERED, ANY))]
 
 
-@pytest.fixture(
-    scope="module", params=[pytest.param({}, id="new"), pytest.param({"stored_format": 4}, id="swift", marks=LONG)]
-)
-def site(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), **request.param) as nodes:
-        site = Site(nodes.proxy())
-        site.has_native_format = nodes.has_native_format
-        yield site
+@pytest.fixture(scope="module")
+def site(nodes):
+    return Site(nodes.proxy())
 
 
 class Films(Bucket):
@@ -129,7 +124,7 @@ def test_a_deny_of_reading_versions_keeps_their_segments_out_of_new_references(f
     assert films.ask("PUT", own := f"{films.segments}/{names.format('own', 0, 3)}", b"ef", who=who).status == 201
     assert films.join("own", [own], who).status == 201
     assert films.ask("GET", f"/{films.name}/own", who=who).body == b"ef"
-    assert not films.site.has_native_format or films.join("own", current, who).status == 201
+    assert films.join("own", current, who).status == 201
 
 
 def test_a_segment_without_a_known_key_is_denied_to_all_but_its_uploader(films):
@@ -162,7 +157,7 @@ def with_trash(films):
 
 
 def unsearched():
-    """A bucket gets its protection whatever its large objects are, as it did in release 0.6."""
+    """A bucket gets its protection whatever its large objects are."""
     return patch.object(segment_users, "ROWS_MAX", 0)
 
 
@@ -298,8 +293,6 @@ def test_a_protected_bucket_refuses_segments_that_it_could_not_keep(films, site)
 
 @LONG
 def test_a_protected_bucket_whose_name_is_too_long_for_segments_refuses_them(films):
-    if not films.site.has_native_format:
-        pytest.skip("such a name is too long for a container of versions")
     films.name, films.segments = films.name.ljust(250, "x"), f"/{films.name.ljust(247, 'x')}_segments"
     assert films.ask("PUT", f"/{films.name}").status == films.ask("PUT", films.segments).status == 201
     paths = films.store("a")

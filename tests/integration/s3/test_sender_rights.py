@@ -119,10 +119,9 @@ def test_a_narrower_acl_travels_back(site):
     assert target.take(target, later(own, acl=""), who=SENDER) == ["applied"] and not is_public(target)
 
 
-@pytest.mark.both_formats
 @pytest.mark.long
 @pytest.mark.parametrize("mode", ["", "Suspended", "Enabled"])
-def test_a_newer_replica_does_not_destroy_the_targets_own_object(stored_format, site, mode):
+def test_a_newer_replica_does_not_destroy_the_targets_own_object(site, mode):
     source, target = ReplicaBucket(site, mode and "Suspended"), ReplicaBucket(site, "")
     target.put(b"own")
     if mode:
@@ -135,8 +134,8 @@ def test_a_newer_replica_does_not_destroy_the_targets_own_object(stored_format, 
 
     permit(target, "PutObject", "DeleteObject", "DeleteObjectVersion")
     assert target.take(source, source.put(b"newest"), who=SENDER) == ["applied"]
-    # The native format has kept the object by giving it an id, so it is no longer the null version that is replaced.
-    assert [row[5] for row in target.history()[0]] == (["6", "3"] if mode and stored_format >= 5 else ["6"])
+    # With versions, the object has been kept under an id, so it is not the null version that is replaced.
+    assert [row[5] for row in target.history()[0]] == (["6", "3"] if mode else ["6"])
 
 
 @pytest.mark.long

@@ -7,7 +7,6 @@ from tests.support.s3_uploads import Upload
 from tests.support.storage_classes import CLASSES, COLD, ClassWorld
 from tests.support.storage_nodes import StorageNodes
 
-pytestmark = pytest.mark.both_formats
 
 LOCK = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
 LARGE = b"new" * 2_000_000
@@ -64,7 +63,7 @@ def during_the_next_write(world, bucket, change):
 
     def fault(environ):
         method, path = environ["REQUEST_METHOD"], environ["PATH_INFO"]
-        if method in ("PUT", "DELETE") and (path.endswith(f"/{bucket}/k") or f"\0versions\0{bucket}/" in path):
+        if method in ("PUT", "DELETE") and path.endswith(f"/{bucket}/k"):
             world.s3.swift.faults.remove(fault)
             changes = [change]
 

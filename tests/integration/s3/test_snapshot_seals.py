@@ -1,4 +1,4 @@
-"""A row that arrives after a snapshot of a bucket with entries never joins it, whatever happens to the databases."""
+"""A row that arrives after a snapshot of a bucket never joins it, whatever happens to the databases."""
 
 import json
 import shutil
@@ -31,7 +31,7 @@ BEFORE = {"a": b"old", "z": b"old"}
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), nodes=3, stored_format=5) as running:
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), nodes=3) as running:
         yield running
 
 
@@ -108,14 +108,6 @@ class World:
             OWNER, "GET", f"/{self.bucket.name}", query="at=now&changes&snapshot=s&format=json"
         )
         return {row["name"]: (row["action"], row["version_id"]) for row in json.loads(listed.body)}
-
-    def convert(self, wanted):
-        def has_ended():
-            reply = self.bucket.site.swift(OWNER, "POST", f"/{self.bucket.name}", query=f"convert-versions={wanted}")
-            assert reply.status == 200, reply.body
-            return not json.loads(reply.body)["converting_to"]
-
-        eventually(has_ended, "the conversion has ended")
 
     def check(self, at="s"):
         """Compares the snapshot with BEFORE while each replica in turn is away."""
@@ -207,9 +199,9 @@ def test_a_snapshot_remains_readable_if_every_seal_is_lost(world):
 
 def test_a_snapshot_that_could_not_be_sealed_is_completed_later(world, monkeypatch):
     monkeypatch.setattr(catalog, "_SEAL_PAUSES_S", [0.0])
-    world.nodes.unknown_methods = {"SHARD"}
+    world.nodes.refuses = lambda kind, node, environ: environ["REQUEST_METHOD"] == "SHARD"
     status = world.bucket("PUT", "?snapshots&name=s").status
-    world.nodes.unknown_methods = set()
+    world.nodes.refuses = lambda kind, node, environ: False
     assert (status, world.bucket("GET", at="s").code) == (503, "NoSuchBucket")
     world.bucket.put("a", b"later")
     world.maintain()
@@ -238,55 +230,10 @@ def test_a_null_entry_that_is_no_longer_current_is_restored_by_its_position(worl
     assert (bucket("GET", "/k").body, world.plan(), world.versions()) == (b"plain", {}, {"k": "null"})
 
 
-@pytest.mark.long
-def test_conversions_keep_late_entries_out_of_a_snapshot_and_copied_ones_in_it(world, monkeypatch):
-    world.bucket.snapshot()
-    with monkeypatch.context() as patch:
-        patch.setattr(SnapshotGuard, "before_change", lambda *_: None)
-        world.bucket.put("a", b"late")
-    world.convert("swift")
-    world.bucket.put("new", b"new")
-    assert world.bucket.contents() == BEFORE
-    world.bucket.snapshot("next")
-    world.convert("native")
-    assert (world.bucket.contents(), world.bucket.contents("next")) == (BEFORE, BEFORE | {"a": b"late", "new": b"new"})
 
 
-@pytest.mark.long
-def test_a_pinned_null_version_stays_in_its_snapshots_when_conversions_store_it_again(world):
-    bucket = world.bucket = Bucket(world.bucket.site, is_versioned=False)
-    bucket.put("k", b"plain")
-    bucket.swift("POST", "k", x_object_meta_a="b")
-    bucket.set_versioning("Enabled")
-    names = []
-    for wanted in ("swift", "native", "swift", "native"):
-        names.append(f"s{len(names)}")
-        bucket.snapshot(names[-1])
-        later = bucket.put("k", b"later")
-        world.convert(wanted)
-        if wanted == "native":
-            assert bucket("DELETE", "/k?versionId=null").status == 403
-        assert bucket("DELETE", f"/k?versionId={later}").status == 204
-        assert bucket("DELETE", "/k?versionId=null").status == 403
-        assert [bucket.contents(each) for each in names] == [{"k": b"plain"}] * len(names)
 
 
-@pytest.mark.long
-def test_a_pinned_null_entry_that_stays_a_plain_object_is_still_in_the_snapshot(world):
-    bucket = world.bucket = Bucket(world.bucket.site, is_versioned=False)
-    bucket.put("k", b"plain")
-    bucket.set_versioning("Enabled")
-    bucket.snapshot()
-    later = bucket.put("k", b"later")
-    for wanted in ("swift", "native"):
-        world.convert(wanted)
-    assert bucket("DELETE", f"/k?versionId={later}").status == 204
-    world.convert("swift")
-    bucket.snapshot("next")
-    for _ in range(2):
-        assert bucket("DELETE", "/k?versionId=null").status == 403
-        assert bucket.contents() == bucket.contents("next") == {"k": b"plain"}
-        bucket.put("k", b"later")
 
 
 def test_a_bucket_without_snapshots_has_no_seals_and_no_marks(world):

@@ -37,7 +37,6 @@ from tests.support.s3_site import Reply
 from tests.support.storage_nodes import FILES, PACKED, StorageNodes, eventually
 
 ACCOUNT = "/v1/AUTH_main"
-FORMATS = [pytest.param(4, id="swift"), pytest.param(5, id="native")]
 
 
 class Bucket:
@@ -84,11 +83,6 @@ class Bucket:
         return {key: each.body for key, each in replies.items()}
 
 
-@pytest.fixture(scope="module", params=FORMATS)
-def nodes(request, tmp_path_factory):
-    silver = PACKED if request.param == 5 else FILES
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=request.param, silver_engine=silver) as running:
-        yield running
 
 
 @pytest.fixture(scope="module")
@@ -180,7 +174,7 @@ def test_a_page_ends_early_among_keys_that_the_snapshot_lacks(bucket, monkeypatc
 
 
 @pytest.mark.long
-def test_a_snapshot_follows_the_link_that_the_swift_api_has_moved(bucket):
+def test_a_snapshot_has_the_version_that_the_swift_api_has_made_current(bucket):
     old = bucket.put("k", b"old")
     new = bucket.put("k", b"new")
     assert bucket.swift("PUT", "k", f"version-id={old}").status == 201
@@ -198,7 +192,7 @@ def test_an_imported_version_with_an_old_id_is_not_added(bucket):
 
 
 def test_a_write_that_began_before_the_snapshot_and_appears_later_is_not_added(nodes, bucket):
-    """The link or entry is written after a read of the snapshot, by a proxy whose check came before the creation."""
+    """The entry is written after a read of the snapshot, by a proxy whose check came before the creation."""
     bucket.put("k", b"old")
     proxy, seen = nodes.proxy(), []
     puts = proxy.app._objects["PUT"].__self__._puts
@@ -255,14 +249,10 @@ def test_tags_are_shared_with_the_bucket_but_a_post_cannot_replace_the_content(b
     assert bucket.contents() == {"k": b"body"}
 
 
-@pytest.fixture
-def native(nodes):
-    if not nodes.has_native_format:
-        pytest.skip("Swift's format shares the metadata with the snapshot")
 
 
 @pytest.mark.parametrize("is_versioned", [True, False], ids=["version", "null version"])
-def test_a_swift_post_leaves_the_metadata_in_a_snapshot_and_a_restore_undoes_it(native, site, is_versioned):
+def test_a_swift_post_leaves_the_metadata_in_a_snapshot_and_a_restore_undoes_it(site, is_versioned):
     def shown(**at):
         headers = bucket("HEAD", "/k", **at).headers
         return headers["content-type"], {name: text for name, text in headers.items() if "-meta-" in name}
@@ -287,7 +277,7 @@ def test_a_swift_post_leaves_the_metadata_in_a_snapshot_and_a_restore_undoes_it(
     assert len(bucket("GET", "?versions").texts("VersionId")) == 4
 
 
-def test_a_swift_post_adds_no_version_if_its_condition_fails_or_a_quota_applies(native, site, bucket):
+def test_a_swift_post_adds_no_version_if_its_condition_fails_or_a_quota_applies(site, bucket):
     bucket.put("k", b"body")
     bucket.snapshot()
     assert bucket.swift("POST", "k", if_match="0" * 32).status == 412
@@ -315,7 +305,7 @@ OWN, OTHER, FIRST = ("text/own", "own"), ("text/other", "other"), ("text/first",
         ("DELETE", [OWN, FIRST]),
     ],
 )
-def test_a_swift_post_precedes_a_write_that_follows_its_restore(native, bucket, monkeypatch, meanwhile, versions):
+def test_a_swift_post_precedes_a_write_that_follows_its_restore(bucket, monkeypatch, meanwhile, versions):
     def restore_and_be_overtaken(*arguments):
         restored = restore(*arguments)
         monkeypatch.undo()
@@ -340,7 +330,7 @@ def test_a_swift_post_precedes_a_write_that_follows_its_restore(native, bucket, 
     assert (posted.status, found) == (202, versions)
 
 
-def test_concurrent_swift_posts_add_one_version(native, bucket, monkeypatch):
+def test_concurrent_swift_posts_add_one_version(bucket, monkeypatch):
     def be_overtaken(*arguments):
         monkeypatch.undo()
         assert bucket.swift("POST", "k", x_object_meta_a="first").status == 202
@@ -356,14 +346,14 @@ def test_concurrent_swift_posts_add_one_version(native, bucket, monkeypatch):
 
 
 @pytest.mark.parametrize("headers", [{"x_object_meta_a": "x" * 1000}, {"x_delete_at": "1"}, {"x_delete_after": "x"}])
-def test_an_invalid_swift_post_adds_no_version(native, bucket, headers):
+def test_an_invalid_swift_post_adds_no_version(bucket, headers):
     bucket.put("k", b"body")
     bucket.snapshot()
     assert bucket.swift("POST", "k", **headers).status == 400
     assert len(bucket("GET", "?versions").texts("VersionId")) == 1
 
 
-def test_with_object_lock_a_swift_post_cannot_change_a_version_of_a_snapshot(native, bucket):
+def test_with_object_lock_a_swift_post_cannot_change_a_version_of_a_snapshot(bucket):
     lock = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
     assert bucket("PUT", "?object-lock", lock, content_md5=b64encode(md5(lock).digest()).decode()).status == 200
     bucket.put("k", b"body")
@@ -543,9 +533,8 @@ def test_lifecycle_rules_reclaim_a_version_and_its_pins_only_after_the_snapshot(
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("stored_format", FORMATS)
-def test_expiry_removes_objects_from_the_bucket_but_not_from_a_snapshot(tmp_path, stored_format):
-    with NodesWithClocks(tmp_path, stored_format=stored_format) as nodes:
+def test_expiry_removes_objects_from_the_bucket_but_not_from_a_snapshot(tmp_path):
+    with NodesWithClocks(tmp_path) as nodes:
         expiry, bucket = Expiry(nodes), Bucket(Site(nodes.proxy()), is_versioned=False)
         for key in ("null", "versioned"):
             assert bucket.swift("PUT", key, x_delete_at=str(expiry.at)).status == 201
@@ -553,11 +542,6 @@ def test_expiry_removes_objects_from_the_bucket_but_not_from_a_snapshot(tmp_path
         bucket.snapshot()
         expiry.wait_for_queue(2)
         nodes.let_days_pass(1)
-        if stored_format >= 5:
-            assert bucket.contents() == {"null": b"", "versioned": b""}
-        expiry.run()
-        # In Swift's format, it stays until it has been copied to a version.
-        assert bucket("GET").texts("Key") == ["null"] * (stored_format == 4)
         assert bucket.contents() == {"null": b"", "versioned": b""}
         expiry.run()
         assert (bucket("GET").texts("Key"), bucket.contents()) == ([], {"null": b"", "versioned": b""})

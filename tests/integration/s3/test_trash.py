@@ -10,7 +10,6 @@ from tests.support.copier import CopierWorld
 from tests.support.lifecycle import LifecycleWorld, noncurrent, prefix, rule, tag
 from tests.support.object_lock import versioning
 
-pytestmark = pytest.mark.both_formats
 
 
 @pytest.fixture(scope="module")

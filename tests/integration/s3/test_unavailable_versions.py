@@ -5,7 +5,6 @@ import pytest
 from tests.support.object_filters import fails
 from tests.support.s3_site import S3Site
 
-pytestmark = pytest.mark.both_formats
 
 ENABLED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 
@@ -18,19 +17,14 @@ def marker(s3, bucket):
     return s3("DELETE", bucket, "k").headers["x-amz-version-id"]
 
 
-@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("query", [{}, {"delimiter": "."}, {"key-marker": "k", "version-id-marker": "null"}], ids=str)
-def test_a_listing_fails_with_the_versions_container(s3, site, bucket, marker, query):
-    site.faults.append(fails("GET", "\0versions\0"))
+def test_a_listing_fails_with_the_container_servers(s3, site, bucket, marker, query):
+    site.faults.append(fails("GET", bucket))
     assert s3("GET", bucket, query={"versions": "", **query}).code == "ServiceUnavailable"
     assert site.get(f"/v1/AUTH_a/{bucket}", query="versions").status == 503
 
 
-@pytest.mark.swift_format
-def test_a_bucket_is_not_deleted_if_its_objects_cannot_be_counted(s3, site, bucket, marker):
-    site.faults.append(fails("HEAD", bucket))
-    assert site.delete(f"/v1/AUTH_a/{bucket}").status == 503
 
 
 @pytest.mark.sampled
@@ -49,8 +43,3 @@ def test_a_bucket_whose_settings_cannot_be_read_does_not_count_as_unversioned(
     assert site.request(method, f"/v1/AUTH_a/{bucket}{path}", query=query).status == 503
 
 
-@pytest.mark.swift_format
-@pytest.mark.long
-def test_a_link_does_not_get_the_size_zero_if_its_version_cannot_be_read(s3, site, bucket, marker):
-    site.faults.append(fails("HEAD", "\0versions\0"))
-    assert site.put(f"/v1/AUTH_a/{bucket}/k", chunks=[b"unknown length"]).status == 503

@@ -13,6 +13,13 @@ def test_an_id_says_when_its_upload_began():
     assert uploads.is_id(ID) and uploads.start_time_of(ID) == Timestamp.from_seconds(1_800_000_000)
 
 
+def test_the_end_of_an_id_shows_its_origin():
+    adopted = uploads.adopted_id("of Swift", uploads.start_time_of(ID))
+    ids = [ID, adopted, ID[:-8] + "12345678", "of Swift"]
+    assert [each[16:] for each in ids[:2]] == ["0101010100000005", "8d9c014600000006"]
+    assert [uploads.is_old_id(each) for each in ids] == [False, False, True, False]
+
+
 @pytest.mark.parametrize("text", ["", "x" * 32, ID.upper(), ID[:-1], ID + "0"])
 def test_other_ids_are_none_of_ours(text):
     assert not uploads.is_id(text)
@@ -30,12 +37,12 @@ def test_other_names_are_no_uploads(name):
 
 
 def test_what_belongs_to_an_upload_says_which():
-    names = [part_name(ID, 7), uploads.manifest_name(ID, 7), upload_name(UploadState.OPEN, "k", ID)]
+    names = [part_name(ID, 7), uploads.manifest_name(ID, 7, "d"), upload_name(UploadState.OPEN, "k", ID)]
     assert [uploads.upload_of_part(name) for name in names] == [ID, ID, None]
 
 
 def test_parts_are_listed_by_number_and_manifests_behind_them():
-    names = [part_name(ID, number) for number in (1, 2, 10, 9999, 10000)] + [uploads.manifest_name(ID, 1)]
+    names = [part_name(ID, number) for number in (1, 2, 10, 9999, 10000)] + [uploads.manifest_name(ID, 1, "d")]
     assert sorted(names) == names
 
 

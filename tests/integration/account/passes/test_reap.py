@@ -20,6 +20,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.database_replicas import Replicas
+from tests.support.drive_objects import DriveObjects
 from tests.support.identities import KEYED
 from tests.support.late_daemons import LateClock
 from tests.support.storage_nodes import FILES, StorageNodes
@@ -88,6 +89,12 @@ class World:
             found.append([item["name"] for item in json.loads(body)] if head.status == 200 else head.status)
         return found
 
+    def bodies(self):
+        """Returns the body of every live replica."""
+        roots = map(self.nodes.device_root, range(self.nodes.node_count))
+        drives = [DriveObjects(drive, policy) for root in roots for drive in root.glob("sd*") for policy in (0, 2)]
+        return [body for drive in drives for place in drive.all() if (body := drive.body(*place)) is not None]
+
     def data_files(self):
         return [path for path in self.nodes.directory.rglob("*.data")]
 
@@ -95,14 +102,14 @@ class World:
 @pytest.fixture
 def world(tmp_path):
     """row_timeout: on a busy machine, too, rows and counts are there when an answer is."""
-    with StorageNodes(tmp_path, engine=FILES) as nodes, contextlib.closing(World(nodes)) as world:
+    with StorageNodes(tmp_path) as nodes, contextlib.closing(World(nodes)) as world:
         yield world
 
 
 @pytest.fixture
 def failing_world(tmp_path):
     """A cluster with short timeouts, for tests in which servers do not respond."""
-    with StorageNodes(tmp_path, engine=FILES) as nodes, contextlib.closing(World(nodes)) as world:
+    with StorageNodes(tmp_path) as nodes, contextlib.closing(World(nodes)) as world:
         yield world
 
 
@@ -112,9 +119,9 @@ def test_a_container_that_is_being_moved_is_reaped_in_both_policies(world):
     moving = BucketMove(MovePhase.MOVING, 0, 2, 2).dump()
     assert world.proxy.post(f"/v1/{ACCOUNT}/c", {MOVE_HEADER: moving}).status == 204
     assert world.proxy.put(f"/v1/{ACCOUNT}/c/in silver", body=b"x").status == 201
-    assert len(world.data_files()) == 3 + 2
+    assert len(world.bodies()) == 3 + 2
     world.delete_account()
-    assert world.reap()["containers_deleted"] == 1 and world.data_files() == []
+    assert world.reap()["containers_deleted"] == 1 and world.bodies() == []
 
 
 @pytest.mark.long
@@ -125,7 +132,7 @@ def test_objects_and_containers_of_a_deleted_account_go_everywhere(world):
     world.delete_account()
     counts = world.reap()
     assert (counts["objects_deleted"], counts["containers_deleted"], counts.get(FAILURES, 0)) == (4, 3, 0)
-    assert world.data_files() == []
+    assert world.bodies() == []
     assert world.listings("c1") == world.listings("silver") == [404, 404, 404]
     for position in range(3):
         world.accounts.replicate(position)
@@ -158,7 +165,7 @@ def test_a_container_that_a_node_away_still_has_goes_in_a_later_pass(failing_wor
     world.nodes.cut(away, "container")
     counts = world.reap(timeout_s=5.0)
     assert counts.get("containers_deleted", 0) == 0 and counts[FAILURES] == 1
-    assert world.data_files() == []
+    assert world.bodies() == []
     world.nodes.start(away)
     for position in (0, 2):
         world.containers.replicate(position, "c1")
@@ -176,7 +183,7 @@ def test_objects_in_another_policy_than_their_containers_go_too(world):
         )
     world.delete_account()
     assert world.reap()["objects_deleted"] == 2
-    assert world.data_files() == []
+    assert world.bodies() == []
     assert world.listings("c1") == [404, 404, 404]
 
 
@@ -205,7 +212,7 @@ def test_several_jobs_share_one_large_container(world, monkeypatch):
     jobs = [job for position in range(3) for job in world.reaper(position).jobs(EVERYTHING)]
     assert len(jobs) == 4
     assert world.reap()["containers_deleted"] == 1
-    assert world.data_files() == []
+    assert world.bodies() == []
 
 
 def test_an_overdue_account_is_warned_about(failing_world, caplog):

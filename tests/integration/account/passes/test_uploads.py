@@ -16,6 +16,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.encryption import RECORDED_SECRET, encrypting
 from tests.support.late_daemons import LateClock
+from tests.support.old_uploads import OldUpload
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import eventually
@@ -80,7 +81,6 @@ def reap(nodes, s3, bucket, days, abandoned_days=30):
 @pytest.mark.parametrize(
     ("days", "abandoned_days", "is_gone"), [(29, 30, False), (31, 30, True), (1000, 0, False)], ids=str
 )
-@pytest.mark.both_formats
 def test_an_upload_is_given_up_when_it_has_taken_too_long(nodes, s3, bucket, upload, days, abandoned_days, is_gone):
     reap(nodes, s3, bucket, days, abandoned_days)
     assert (upload.complete().code == "NoSuchUpload") is is_gone
@@ -96,7 +96,6 @@ def test_an_upload_is_kept_while_parts_arrive(nodes, s3, bucket, upload, monkeyp
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_parts_of_an_object_that_went_unnoticed_are_removed(nodes, s3, bucket, upload):
     upload.complete()
     nodes.proxy().delete(f"{ACCOUNT}/{bucket}/k")  # As the expirer does it, past all filters.
@@ -121,7 +120,6 @@ def test_a_part_that_cannot_be_read_holds_up_no_other_upload(nodes, s3, bucket, 
     assert reap(nodes, s3, bucket, 2) == {"failures": 1, "needed": 1}
 
 
-@pytest.mark.both_formats
 def test_an_object_that_is_there_keeps_its_parts(nodes, s3, bucket, upload):
     upload.complete()
     assert reap(nodes, s3, bucket, 100) == {"needed": 1}
@@ -130,31 +128,26 @@ def test_an_object_that_is_there_keeps_its_parts(nodes, s3, bucket, upload):
 
 @pytest.mark.long
 @pytest.mark.parametrize("is_needed", [True, False])
-@pytest.mark.swift_format
-def test_parts_without_an_upload_are_asked_about(nodes, s3, bucket, upload, is_needed):
-    """Of one that was given up while a part was on its way; or the listing lacks the row of what says that it is
-    complete."""
-    upload.complete()
+def test_the_done_record_of_an_old_upload_goes_with_its_parts(nodes, s3, bucket, is_needed):
+    upload = OldUpload(s3, bucket, "k", {1: b"xxxx"})
+    upload.store_object()
+    upload.end()
     if not is_needed:
         nodes.proxy().delete(f"{ACCOUNT}/{bucket}/k")
-    headers = {"x-backend-allow-reserved-names": "true"}
-    done = next(name for name in behind(s3, bucket) if name.startswith("\0done"))
-    assert nodes.proxy().delete(f"{ACCOUNT}/{hidden_container(bucket)}/{done}", headers).status == 204
     assert reap(nodes, s3, bucket, 2) == {"needed" if is_needed else "removed": 1}
-    assert bool(to_go(s3, bucket)) is not is_needed
+    assert len(behind(s3, bucket)) == 1 + is_needed
+    assert to_go(s3, bucket) == ([] if is_needed else behind(s3, bucket))
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_parts_that_an_abort_left_for_a_completion_are_removed_once_it_has_ended(
     nodes, s3, bucket, upload, monkeypatch
 ):
     monkeypatch.setattr("objstore.account.passes.uploads.MIN_AGE_S", 0)
     assert upload.complete().status == 200
     hidden, headers = f"{ACCOUNT}/{hidden_container(bucket)}", {"x-backend-allow-reserved-names": "true"}
-    # The state of a completion that has written its marker and nothing else, after the abort.
+    # The state of an upload that was aborted while a completion had marked it.
     nodes.proxy().put(f"{hidden}/{commit_marker_name(upload.id)}", headers)
-    nodes.proxy().delete(f"{hidden}/{upload_name(UploadState.DONE, 'k', upload.id)}", headers)
     nodes.proxy().delete(f"{ACCOUNT}/{bucket}/k")
     assert reap(nodes, s3, bucket, 0.01) == {}
     assert reap(nodes, s3, bucket, 0.1) == {"removed": 1}
@@ -162,7 +155,6 @@ def test_parts_that_an_abort_left_for_a_completion_are_removed_once_it_has_ended
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_a_repeated_completion_keeps_the_parts_of_an_upload_that_began_long_ago(nodes, s3, bucket, upload, monkeypatch):
     monkeypatch.setattr("objstore.account.passes.uploads.MIN_AGE_S", 0)
     assert upload.complete().status == 200
@@ -176,7 +168,6 @@ def test_a_repeated_completion_keeps_the_parts_of_an_upload_that_began_long_ago(
 
 @pytest.mark.long
 @pytest.mark.parametrize("is_aborted", [False, True])
-@pytest.mark.both_formats
 def test_a_completion_that_outlasts_the_reaper_fails_if_its_parts_may_be_gone(
     nodes, s3, bucket, upload, monkeypatch, is_aborted
 ):
@@ -195,24 +186,9 @@ def test_a_completion_that_outlasts_the_reaper_fails_if_its_parts_may_be_gone(
     assert (upload.complete().status, bool(to_go(s3, bucket))) == ((503, True) if is_aborted else (200, False))
 
 
-@pytest.mark.long
-@pytest.mark.swift_format
-def test_the_marker_of_a_completion_that_came_after_the_abort_is_removed(nodes, s3, bucket, upload):
-    def abort_first(environ):
-        if environ["REQUEST_METHOD"] == "PUT" and environ["PATH_INFO"].endswith("\0commit"):
-            assert upload.abort().status == 204
-
-    s3.swift.faults.append(abort_first)
-    assert upload.complete().code == "NoSuchUpload"
-    headers = {"x-backend-allow-reserved-names": "true"}
-    for name in to_go(s3, bucket):
-        s3.swift.delete(f"{ACCOUNT}/{hidden_container(bucket)}/{name}", headers)
-    assert reap(nodes, s3, bucket, 2) == {"removed": 1}
-    assert behind(s3, bucket) == to_go(s3, bucket)[1:] == [commit_marker_name(upload.id)]
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_nothing_is_left_behind_a_bucket_that_is_gone(nodes, s3, bucket, upload):
     nodes.proxy().delete(f"{ACCOUNT}/{bucket}")
     reap(nodes, s3, bucket, 0)
@@ -224,7 +200,6 @@ def test_nothing_is_left_behind_a_bucket_that_is_gone(nodes, s3, bucket, upload)
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_a_job_that_runs_out_of_time_continues_with_the_next_upload(nodes, s3, bucket, monkeypatch):
     monkeypatch.setattr("objstore.account.passes.uploads.JOB_S", -1)
     for key in "abc":
@@ -236,7 +211,6 @@ def test_a_job_that_runs_out_of_time_continues_with_the_next_upload(nodes, s3, b
     assert [reaper.run(job) for _ in "abc"] == [{"needed": 1}, {"needed": 1}, {"removed": 1}]
 
 
-@pytest.mark.both_formats
 def test_an_encrypted_old_version_keeps_its_parts_although_the_reaper_has_no_keys(nodes, s3, bucket):
     client = S3Site(nodes.proxy(), inside=partial(encrypting, secrets={None: RECORDED_SECRET}))
     s3.swift.post(f"{ACCOUNT}/{bucket}", {"x-versions-enabled": "true"})

@@ -1,4 +1,4 @@
-"""The rules of the native format that the reference model does not cover."""
+"""The rules of entries that the reference model does not cover."""
 
 import json
 import random
@@ -38,7 +38,7 @@ def test_neither_versioning_nor_the_first_overwrite_copies_an_object(nodes, s3):
 
 @pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["3x", "2+2"])
 def test_drives_that_have_each_missed_a_change_agree_on_the_current_version(tmp_path, scheme):
-    with StorageNodes(tmp_path, nodes=3 + bool(scheme), scheme=scheme, stored_format=5, **STRONG) as nodes:
+    with StorageNodes(tmp_path, nodes=3 + bool(scheme), scheme=scheme, **STRONG) as nodes:
         bucket = VersionedBucket(S3Site(nodes.proxy())).set_versioning()
         ids = [bucket.put("k", str(number).encode()) for number in range(4)]
         for node, version in enumerate(reversed(ids[1:])):
@@ -192,7 +192,7 @@ def test_a_request_passes_the_adapter_once_and_the_proxy_does_not_call_back(buck
 def test_a_post_does_not_hide_a_null_entry_on_a_drive_that_has_missed_its_put(tmp_path, absence):
     """A POST first reads a majority. There are several keys, so that this does not repair the drive for all of them."""
     keys = [f"k{number:02}" for number in range(20)]
-    with StorageNodes(tmp_path, nodes=3, stored_format=5) as nodes:
+    with StorageNodes(tmp_path, nodes=3) as nodes:
         bucket = VersionedBucket(S3Site(nodes.proxy(**STRONG))).set_versioning("Suspended")
         for key in keys:
             bucket.delete(key) if absence == "marker" else bucket.put(key, b"old")
@@ -212,9 +212,8 @@ def test_a_post_does_not_hide_a_null_entry_on_a_drive_that_has_missed_its_put(tm
         assert [key for key, *_ in bucket.objects()] == keys
 
 
-@pytest.mark.parametrize("is_native", [True, False])
-def test_the_swift_api_promotes_the_previous_version_on_request(s3, is_native):
-    bucket = VersionedBucket(s3).set_versioning(is_native=is_native)
+def test_the_swift_api_promotes_the_previous_version_on_request(s3):
+    bucket = VersionedBucket(s3).set_versioning()
     ids = [bucket.put("k", body) for body in (b"first", b"second", b"third")]
     deleted = bucket.swift("DELETE", "k", f"version-id={ids[2]}&promote")
     assert (deleted.headers["x-object-current-version-id"], bucket.read("k")) == (ids[1], b"second")

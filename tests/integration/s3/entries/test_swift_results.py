@@ -1,4 +1,4 @@
-"""Requests for which a container in the native format gives the Swift API's results of release 0.4."""
+"""The results of the Swift API in a container with versions."""
 
 import hashlib
 import json
@@ -6,15 +6,16 @@ import json
 import pytest
 
 from tests.support.both_apis import Site
-from tests.support.replicas import OWNER, ReplicaBucket, nodes_by_format
+from tests.support.replicas import OWNER, ReplicaBucket
+from tests.support.storage_nodes import StorageNodes
 
 VERSION = "x-object-version-id"
 
 
 @pytest.fixture(scope="module")
-def sites(tmp_path_factory):
-    with nodes_by_format(tmp_path_factory, nodes=1, replicas=1) as found:
-        yield {"swift": Site(found[4].proxy()), "native": Site(found[5].proxy())}
+def site(tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), nodes=1, replicas=1) as nodes:
+        yield Site(nodes.proxy())
 
 
 class Container(ReplicaBucket):
@@ -31,9 +32,6 @@ class Container(ReplicaBucket):
         return [row["version_id"] for row in self.listed(f"versions&{query}")]
 
 
-@pytest.fixture(params=["swift", "native"])
-def site(request, sites):
-    return sites[request.param]
 
 
 @pytest.mark.parametrize("history", ["current", "a later version was deleted", "its marker was deleted"])
@@ -69,8 +67,8 @@ def test_a_hidden_version_below_a_newer_entry_becomes_current_too(site):
     assert container("GET").body == b"first"
 
 
-def test_a_restore_of_the_current_version_can_set_an_expiry(sites):
-    container = Container(sites["native"])
+def test_a_restore_of_the_current_version_can_set_an_expiry(site):
+    container = Container(site)
     current = container.add(b"body")
     assert container("PUT", query=f"version-id={current}", x_delete_after="1000").status == 201
     assert "x-delete-at" in container("GET").headers
@@ -90,8 +88,8 @@ def test_the_marker_null_skips_no_version_of_a_key_that_lists_none_as_null(site,
     assert container.ids("marker=k&version_marker=null&reverse=on") == ids[:-1][::-1]
 
 
-def test_only_the_current_version_is_the_latest_wherever_a_listing_begins(sites):
-    container = Container(sites["native"])
+def test_only_the_current_version_is_the_latest_wherever_a_listing_begins(site):
+    container = Container(site)
     ids = [container.add(b"x") for _ in range(3)]
     starts = ["version_marker=null", "version_marker=null&reverse=on", f"version_marker={ids[0]}&reverse=on"]
     for start in (*starts, *(f"{each}&limit=1" for each in starts), f"version_marker={ids[2]}"):

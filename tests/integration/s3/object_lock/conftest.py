@@ -6,17 +6,17 @@ from tests.support.sync_world import write_realms
 
 
 @pytest.fixture(scope="module")
-def running_nodes(tmp_path_factory, stored_format):
+def running_nodes(tmp_path_factory):
     directory = tmp_path_factory.mktemp("lock")
     write_realms(directory)
-    with NodesWithClocks(directory, stored_format=stored_format) as running:
+    with NodesWithClocks(directory) as running:
         yield running
 
 
 @pytest.fixture
 def nodes(running_nodes):
     yield running_nodes
-    running_nodes.ahead_days, running_nodes.hidden_headers = {}, set()
+    running_nodes.ahead_days = {}
     running_nodes.refuses = lambda *_: False
 
 

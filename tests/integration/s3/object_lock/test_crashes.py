@@ -8,7 +8,7 @@ from tests.support.object_lock import HELD, WITH_LOCK, LockedBucket, hold, retai
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
 
-pytestmark = [pytest.mark.cluster, pytest.mark.long, pytest.mark.both_formats]
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 
 def crash_points(nodes, prepare, operation):
@@ -45,12 +45,6 @@ def assert_locks_are_refused_until_they_are_enforced(bucket):
     assert bucket.s3("PUT", bucket.name, "k", headers=HELD).code in ("InvalidRequest", "NoSuchBucket")
 
 
-@pytest.mark.swift_format  # In the native format, the operation is a single write.
-def test_enabling_lock(nodes):
-    for bucket in crash_points(nodes, versioned, LockedBucket.configure):
-        assert_locks_are_refused_until_they_are_enforced(bucket)
-        assert bucket.configure().status == 200
-        assert bucket.delete(bucket.put(HELD)).code == "AccessDenied"
 
 
 def test_creating_a_bucket_with_lock(nodes):
@@ -66,16 +60,6 @@ def test_creating_a_bucket_with_lock(nodes):
         assert bucket.delete(bucket.put(HELD)).code == "AccessDenied"
 
 
-@pytest.mark.swift_format  # In the native format, the operation is a single write.
-def test_locking_an_object_from_before_versioning(nodes):
-    def prepare(s3):
-        bucket = versioned(s3, b"kept")
-        assert bucket.configure().status == 200
-        return bucket
-
-    for bucket in crash_points(nodes, prepare, lambda bucket: bucket.set(retention())):
-        assert bucket.get().body == b"kept" and bucket.set(hold()).status == 200
-        assert bucket.versions() == ["null"] and bucket.delete("null").code == "AccessDenied"
 
 
 def test_completing_a_locked_upload(nodes):

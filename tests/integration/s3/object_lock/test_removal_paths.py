@@ -42,24 +42,22 @@ from tests.support.s3_uploads import ACCOUNT, Upload, to_go
 from tests.support.storage_nodes import FILES, Away, StorageNodes
 from tests.support.sync_world import SyncWorld
 
-pytestmark = [pytest.mark.cluster, pytest.mark.both_formats]
+pytestmark = pytest.mark.cluster
 
 RESERVED = {"x-backend-allow-reserved-names": "true"}
 
 
-def stored_names(nodes, locked, version):
-    if nodes.stored_format >= 5:
-        return "AUTH_a", locked.name, entry_name("k", Timestamp.parse(version))
-    return "AUTH_a", versions_container(locked.name), version_name("k", Timestamp.parse(version))
+def stored_names(locked, version):
+    return "AUTH_a", locked.name, entry_name("k", Timestamp.parse(version))
 
 
-def stored_path(nodes, locked, version):
-    return wsgi_of("/v1/" + "/".join(stored_names(nodes, locked, version)))
+def stored_path(locked, version):
+    return wsgi_of("/v1/" + "/".join(stored_names(locked, version)))
 
 
 def replicas_of(nodes, locked, version):
     return [
-        node.id for node in nodes.proxy().app._services.object_place(0, *stored_names(nodes, locked, version)).primaries
+        node.id for node in nodes.proxy().app._services.object_place(0, *stored_names(locked, version)).primaries
     ]
 
 
@@ -79,7 +77,7 @@ def is_version_deletion(environ):
 
 
 def names_version(environ):
-    return "\0versions" in environ["PATH_INFO"] or "/k\0" in environ["PATH_INFO"]
+    return "/k\0" in environ["PATH_INFO"]
 
 
 # The two APIs
@@ -124,7 +122,7 @@ def test_a_swift_post_changes_neither_the_metadata_nor_the_content(nodes, site, 
     version, path = locked.put(HELD | {"x-amz-meta-a": "1"}), f"{ACCOUNT}/{locked.name}"
     before = site.get(path, query="format=json").body
     assert site.post(f"{path}/k", {header: "other/x"}).status == 403
-    assert site.post(stored_path(nodes, locked, version), {header: "other/x", **RESERVED}).status == 403
+    assert site.post(stored_path(locked, version), {header: "other/x", **RESERVED}).status == 403
     assert (locked.get().body, locked.get().headers["x-amz-meta-a"]) == (b"kept", "1")
     assert site.get(path, query="format=json").body == before
 
@@ -213,7 +211,7 @@ def test_a_part_that_arrives_after_the_completion_does_not_replace_the_content(s
 
 
 @pytest.mark.long
-def test_a_second_completion_does_not_delete_the_parts_of_the_first(nodes, s3, locked):
+def test_a_second_completion_does_not_delete_the_parts_of_the_first(s3, locked):
     upload = Upload(s3, locked.name, headers=retained())
     upload.put(1, b"ke")
     upload.put(2, b"pt")
@@ -221,8 +219,8 @@ def test_a_second_completion_does_not_delete_the_parts_of_the_first(nodes, s3, l
     assert upload.complete().status == 503
     s3.swift.faults.clear()
     (version,) = locked.versions()
-    # In the native format, the second completion finds the object of the first, which has other parts.
-    assert upload.complete({1: upload.parts[1]}).status == (404 if nodes.has_native_format else 200)
+    # The second completion finds the object of the first, which has other parts.
+    assert upload.complete({1: upload.parts[1]}).status == 404
     assert locked.get(version).body == b"kept"
 
 
@@ -271,8 +269,8 @@ def test_expiry_cannot_be_set_in_a_locked_bucket(s3, site, locked):
 
 
 @pytest.mark.long
-def test_an_earlier_expiry_time_neither_removes_nor_hides_a_protected_version(tmp_path, stored_format):
-    with NodesWithClocks(tmp_path, stored_format=stored_format) as nodes:
+def test_an_earlier_expiry_time_neither_removes_nor_hides_a_protected_version(tmp_path):
+    with NodesWithClocks(tmp_path) as nodes:
         expiry, s3 = Expiry(nodes), S3Site(nodes.proxy())
         locked = LockedBucket(s3, "c")
         assert s3("PUT", "c", query={"versioning": ""}, body=versioning("Enabled")).status == 200
@@ -299,7 +297,7 @@ def test_lifecycle_rules_wait_for_the_end_of_the_retention(nodes):
 
 @pytest.mark.long
 def test_the_account_reaper_keeps_protected_versions_and_their_parts(tmp_path):
-    with NodesWithClocks(tmp_path, engine=FILES) as nodes, contextlib.closing(World(nodes)) as world:
+    with NodesWithClocks(tmp_path) as nodes, contextlib.closing(World(nodes)) as world:
         locked = LockedBucket(S3Site(world.proxy, account="AUTH_v", min_segment_size="1"))
         locked.put(retained(), body=b"whole")
         upload = Upload(locked.s3, locked.name, "parts", retained())
@@ -308,20 +306,20 @@ def test_the_account_reaper_keeps_protected_versions_and_their_parts(tmp_path):
         world.delete_account()
         for _ in range(2):
             world.reap(ahead_s=2 * DAY_S)
-        bodies = [path.read_bytes() for path in world.data_files()]
+        bodies = world.bodies()
         assert (bodies.count(b"whole"), bodies.count(b"part")) == (3, 3)
         nodes.let_days_pass(2)
         for _ in range(3):
             world.reap()
-        assert world.data_files() == []
+        assert world.bodies() == []
 
 
 @pytest.mark.long
-def test_the_reconciler_moves_a_protected_version_with_its_lock(tmp_path, stored_format):
-    with NodesWithClocks(tmp_path, stored_format=stored_format) as nodes:
+def test_the_reconciler_moves_a_protected_version_with_its_lock(tmp_path):
+    with NodesWithClocks(tmp_path) as nodes:
         misplaced, locked = Misplacement(nodes), LockedBucket(S3Site(nodes.proxy()))
         version = misplaced.at.normal
-        path = stored_path(nodes, locked, version)
+        path = stored_path(locked, version)
         misplaced.stray(b"kept", path, **RESERVED, **{LOCK: "- - ON"})
         wrong = {"x-backend-storage-policy-index": "2", **RESERVED}
         assert misplaced.proxy.delete(path, wrong).status == 403
@@ -395,11 +393,11 @@ def test_a_replica_that_missed_the_lock_does_not_lose_it_with_new_tags(nodes, s3
 
 
 def test_servers_refuse_a_proxy_that_does_not_know_of_the_lock(nodes, locked, monkeypatch):
-    """This is a proxy of an earlier release, or a request that read the container's info before lock was enabled."""
+    """The request has read the container's info before lock was enabled."""
     version, proxy = locked.put(HELD), nodes.proxy()
     current = proxy.app.infos.container
     monkeypatch.setattr(proxy.app.infos, "container", lambda *names, **more: replace(current(*names), sysmeta={}))
-    path = stored_path(nodes, locked, version)
+    path = stored_path(locked, version)
     assert proxy.delete(path, RESERVED).status == proxy.post(path, RESERVED).status == 403
     assert locked.get(version).body == b"kept"
 
@@ -410,12 +408,6 @@ def test_a_write_that_would_escape_the_lock_is_refused(nodes, s3, locked):
     assert nodes.proxy().put(f"{ACCOUNT}/{s3.bucket()}/k", {LOCK: "- - ON"}).status == 503
 
 
-@pytest.mark.long
-def test_lock_is_not_enabled_while_a_server_runs_an_earlier_release(nodes, s3):
-    nodes.hidden_headers = {"x-objstore-object-lock"}
-    refused = s3("PUT", "too-early", headers=WITH_LOCK)
-    assert refused.code == "NotImplemented" and b"object servers lack" in refused.body
-    assert s3("HEAD", "too-early").status == 404
 
 
 @pytest.mark.long
@@ -444,7 +436,7 @@ def test_one_machines_clock_set_forward_ends_no_retention(nodes, locked, monkeyp
 @pytest.mark.long
 def test_a_far_future_timestamp_overtakes_no_protected_version(nodes, locked):
     version = locked.put(retained())
-    proxy, path, future = nodes.proxy(), stored_path(nodes, locked, version), {"x-timestamp": "9000000000", **RESERVED}
+    proxy, path, future = nodes.proxy(), stored_path(locked, version), {"x-timestamp": "9000000000", **RESERVED}
     assert proxy.put(path, future, body=b"other").status == proxy.delete(path, future).status == 403
     assert proxy.put(path, {"x-timestamp": version, **RESERVED}, body=b"other").status == 202
     assert locked.get(version).body == b"kept"
@@ -461,19 +453,3 @@ def test_nothing_is_removed_unless_a_majority_reports_its_time(nodes, locked):
     assert locked.delete(version).status == 204
 
 
-# Cost
-
-
-@pytest.mark.long
-def test_a_locked_put_sends_the_same_requests_as_any_versioned_put(tmp_path):
-    with NodesWithClocks(tmp_path, engine=FILES) as nodes:  # Write batches would hide the requests.
-        s3 = S3Site(nodes.proxy())
-        plain, locked = LockedBucket(s3, s3.bucket()), LockedBucket(s3)
-        assert s3("PUT", plain.name, query={"versioning": ""}, body=versioning("Enabled")).status == 200
-        sent = []
-        for bucket, headers in ((plain, {}), (locked, retained())):
-            nodes.seen.clear()
-            bucket.put(headers)
-            methods = (method for kind, _, method, *_ in nodes.seen if kind == "object" and method != "TIMES")
-            sent.append(sorted(methods))
-    assert sent[0] == sent[1] and "PROMISE" not in sent[1]

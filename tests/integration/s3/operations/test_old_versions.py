@@ -15,11 +15,6 @@ from tests.support.storage_nodes import FILES, Away, StorageNodes
 pytestmark = pytest.mark.cluster
 
 
-@pytest.fixture(scope="module")
-def nodes(tmp_path_factory):
-    """Away replaces a drive's directory, which a running packed engine would notice."""
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), engine=FILES) as running:
-        yield running
 
 
 def put_old(s3, bucket):
@@ -65,6 +60,6 @@ def test_an_upload_that_ends_while_an_old_version_is_deleted_stays_current(s3, s
 def test_an_upload_that_is_in_progress_while_an_old_version_is_deleted_becomes_current(s3, site, bucket):
     switch(s3, bucket, "Enabled")
     version = put_old(s3, bucket)
-    meanwhile(site, "PUT", "\0versions\0", lambda: s3("DELETE", bucket, "o", query={"versionId": version}))
+    meanwhile(site, "PUT", f"/{bucket}/o", lambda: s3("DELETE", bucket, "o", query={"versionId": version}))
     assert s3("PUT", bucket, "o", body=b"new").status == 200
     assert (found(s3, bucket), found(s3, bucket, version)) == ("new", "NoSuchVersion")

@@ -16,10 +16,9 @@ WHOLE = {"bucket": True, "versions": True, "prefix": ""}
 LOCK = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
 
 
-@pytest.fixture(scope="module", params=[pytest.param(4, id="swift", marks=pytest.mark.long), FORMATS[1]])
-def site(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=request.param) as nodes:
-        yield Site(nodes.proxy(), max_bucket_listing="2")
+@pytest.fixture(scope="module")
+def site(nodes):
+    return Site(nodes.proxy(), max_bucket_listing="2")
 
 
 @pytest.fixture
@@ -126,9 +125,7 @@ def test_an_invalid_check_is_refused(bucket):
         assert check(bucket, wanted)[0] == 400
 
 
-def test_a_key_without_a_current_object_has_no_latest_version(bucket, request):
-    if "swift" in request.node.callspec.id:
-        pytest.skip("a listing in Swift's format cannot tell such a key from one whose first upload is committing")
+def test_a_key_without_a_current_object_has_no_latest_version(bucket):
     newest = bucket.put("a", b"2")
     assert bucket.swift("DELETE", "a", f"version-id={newest}").status == 204
     assert bucket("GET", "/a").code == "NoSuchKey"

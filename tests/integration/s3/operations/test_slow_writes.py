@@ -15,12 +15,10 @@ from tests.support.pipeline import make_environ
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, wanted
 
-pytestmark = pytest.mark.both_formats
 
 SHOWN = ("x-amz-version-id", "x-amz-server-side-encryption", "x-amz-expiration")
 TAGGED = {"x-amz-tagging": "kind=log"}
-VERSION_PUT = "PUT", "\0versions\0"
-"""The write of a version, which goes to the key itself in the native format."""
+VERSION_PUT = "PUT", "/k"
 
 
 @pytest.fixture
@@ -38,13 +36,11 @@ def bucket(s3):
 
 
 @pytest.fixture
-def slowly(nodes, s3, monkeypatch):
+def slowly(s3, monkeypatch):
     """Returns a function that sends a request, and stalls it at a subrequest until its response has begun."""
 
     def send(method, path, query, headers, body, stalls_at, meanwhile=lambda: None):
         stalled, resumed = green.Future(), green.Future()
-        if stalls_at == VERSION_PUT and nodes.stored_format >= 5:
-            stalls_at = "PUT", path
 
         def stall(environ):
             if (
@@ -82,7 +78,7 @@ def shown(headers):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("stalls_at", [VERSION_PUT, ("PUT", "\0done\0"), ("GET", "\0uploads\0")], ids=str)
+@pytest.mark.parametrize("stalls_at", [VERSION_PUT, ("DELETE", "\0open\0"), ("GET", "\0uploads\0")], ids=str)
 def test_a_slow_completion_reports_its_object(s3, bucket, slowly, stalls_at):
     upload = Upload(s3, bucket, headers=TAGGED | {"x-amz-server-side-encryption": "AES256"})
     upload.put(1, b"xxxx")

@@ -1,5 +1,4 @@
-"""S3 versioning over real storage servers: object_layer/versions/deletions.py and
-s3/operations/versions.py."""
+"""S3 versioning over real storage servers."""
 
 import json
 
@@ -12,7 +11,6 @@ from tests.support.object_filters import fails
 from tests.support.pipeline import make_environ
 from tests.support.s3_site import S3Site
 
-pytestmark = pytest.mark.both_formats
 
 
 def switch(s3, bucket, state):
@@ -158,42 +156,16 @@ def meanwhile(site, method, mark, action):
     site.faults.append(fault)
 
 
-@pytest.mark.swift_format
+
+
+
+
+
+
 @pytest.mark.long
-def test_an_upload_that_ends_while_the_version_before_is_uncovered_wins(site, s3, bucket):
-    *_, newest = play(s3, bucket, ["Enabled", "a", "b"])
-    meanwhile(site, "PUT", f"/{bucket}/o", lambda: s3("PUT", bucket, "o", body=b"c"))
-    assert s3("DELETE", bucket, "o", query={"versionId": newest}).status == 204
-    assert found(s3, bucket) == "c"
-
-
-@pytest.mark.swift_format
-@pytest.mark.long
-def test_versions_that_go_at_the_same_time_leave_the_newest_that_is_left(site, s3, bucket):
-    _, second, third = play(s3, bucket, ["Enabled", "a", "b", "c"])
-    meanwhile(site, "PUT", f"/{bucket}/o", lambda: s3("DELETE", bucket, "o", query={"versionId": second}))
-    assert s3("DELETE", bucket, "o", query={"versionId": third}).status == 204
-    assert found(s3, bucket) == "a"
-
-
-@pytest.mark.swift_format
-def test_a_version_that_became_current_while_it_went_uncovers_the_one_before(site, s3, bucket):
-    _, second, third = play(s3, bucket, ["Enabled", "a", "b", "c"])
-    hidden = "\0versions\0"
-    meanwhile(site, "DELETE", hidden, lambda: s3("DELETE", bucket, "o", query={"versionId": third}))
-    assert s3("DELETE", bucket, "o", query={"versionId": second}).status == 204
-    assert found(s3, bucket) == "a"
-
-
-@pytest.mark.swift_format
-@pytest.mark.long
-@pytest.mark.parametrize("broken", [("HEAD", "/o"), ("GET", "\0versions\0"), ("PUT", "/o"), ("DELETE", "\0versions\0")])
-def test_a_version_that_cannot_go_safely_stays(site, s3, bucket, broken):
-    method, mark = broken
+def test_a_version_that_cannot_go_safely_stays(site, s3, bucket):
     _, newest = play(s3, bucket, ["Enabled", "a", "b"])
-    site.faults.append(
-        lambda environ: 503 if environ["REQUEST_METHOD"] == method and mark in environ["PATH_INFO"] else None
-    )
+    site.faults.append(fails("DELETE", "/o"))
     assert s3("DELETE", bucket, "o", query={"versionId": newest}).code == "ServiceUnavailable"
     site.faults.clear()
     assert found(s3, bucket, newest) == "b"
@@ -308,13 +280,3 @@ def test_metadata_of_each_version_can_be_changed(site, s3, bucket):
     assert site.post(path, query="version-id=1234567890.12345", environ=fact).status == 404
 
 
-@pytest.mark.swift_format
-@pytest.mark.long
-def test_versions_that_cannot_be_listed_fail_nothing_that_is_done_or_sure(site, s3, bucket):
-    play(s3, bucket, ["a", "Enabled", "b", "Suspended"])
-    assert s3("GET", bucket, "absent").code == "NoSuchKey"
-    site.faults.append(fails("GET", "\0versions\0"))
-    assert s3("GET", bucket, "absent").code == "NoSuchKey"
-    assert s3("PUT", bucket, "o", body=b"c").status == 200
-    site.faults.clear()
-    assert found(s3, bucket) == found(s3, bucket, "null") == "c"

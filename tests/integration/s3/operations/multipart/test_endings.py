@@ -31,9 +31,9 @@ SCHEMES = [None, pytest.param(ErasureScheme(2, 2), marks=pytest.mark.long, id="2
 
 
 @pytest.fixture(scope="module")
-def nodes(request, tmp_path_factory, stored_format):
+def nodes(request, tmp_path_factory):
     scheme = getattr(request, "param", None)
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=scheme, stored_format=stored_format) as running:
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=scheme) as running:
         yield running
 
 
@@ -140,7 +140,6 @@ def end_steps(scene):
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 @pytest.mark.parametrize("nodes", SCHEMES, indirect=True)
 @pytest.mark.parametrize("is_versioned", [False, True], ids=["plain", "versioned"])
 class TestEachStep:
@@ -221,7 +220,6 @@ def test_an_abort_and_a_completion_that_run_at_once_leave_a_whole_object_or_none
     record_property("seeds", 60)
 
 
-@pytest.mark.native_format
 def test_a_mark_that_counts_as_overwritten_does_not_let_the_completion_pass(nodes):
     """The proxy can report success for a POST that a concurrent deletion has superseded without seeing it."""
 
@@ -237,7 +235,6 @@ def test_a_mark_that_counts_as_overwritten_does_not_let_the_completion_pass(node
     assert (upload.complete().code, s3("GET", bucket, "k").status) == ("NoSuchUpload", 404)
 
 
-@pytest.mark.both_formats
 def test_an_upload_that_stays_open_after_its_object_is_stored_keeps_its_parts(nodes):
     s3 = site_of(nodes)
     bucket = s3.bucket()
@@ -249,7 +246,6 @@ def test_an_upload_that_stays_open_after_its_object_is_stored_keeps_its_parts(no
     assert (upload.complete().status, s3("GET", bucket, "k").body) == (200, BODY)
 
 
-@pytest.mark.native_format
 def test_a_deletion_only_queues_the_release_even_for_the_longest_key(nodes):
     s3, key = site_of(nodes), "a/" * 512
     bucket = new_bucket(s3, is_versioned=True)
@@ -262,7 +258,6 @@ def test_a_deletion_only_queues_the_release_even_for_the_longest_key(nodes):
     assert to_go(s3, bucket) == behind(s3, bucket) == [part_name(upload.id, number) for number in (1, 2)]
 
 
-@pytest.mark.native_format
 def test_the_releases_of_a_delete_objects_request_are_queued_together(nodes):
     s3, keys = site_of(nodes), [f"k{number}" for number in range(6)]
     bucket = s3.bucket()
@@ -316,7 +311,6 @@ def test_a_failed_completion_leaves_the_upload_as_it_was(nodes, encryption):
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 @pytest.mark.parametrize("encryption", ["SSE-S3", "SSE-C"])
 def test_an_encrypted_part_stays_readable_after_its_mark_was_withdrawn(nodes, encryption):
     inside = partial(encrypting, secrets={None: RECORDED_SECRET}, only_requested=True)
@@ -332,7 +326,6 @@ def test_an_encrypted_part_stays_readable_after_its_mark_was_withdrawn(nodes, en
     assert s3("GET", bucket, "k", query={"tagging": ""}).texts("Value") == ["b"]
 
 
-@pytest.mark.both_formats
 def test_a_repeated_completion_names_its_own_version(nodes):
     s3, other = site_of(nodes), site_of(nodes)
     bucket = new_bucket(s3, is_versioned=True)
@@ -347,19 +340,3 @@ def test_a_repeated_completion_names_its_own_version(nodes):
     assert (again.status, again.headers, again.body) == (200, first.headers, first.body)
 
 
-@pytest.mark.sampled
-@pytest.mark.native_format
-@pytest.mark.parametrize("began_native", [False, True])
-def test_an_upload_outlasts_a_change_of_the_stored_format(nodes, monkeypatch, began_native):
-    s3 = site_of(nodes)
-    bucket = s3.bucket()
-    monkeypatch.setattr(InfoCache, "keeps_entries", lambda *_: began_native)
-    upload, aborted = with_parts(s3, bucket), with_parts(s3, bucket, "aborted")
-    monkeypatch.setattr(InfoCache, "keeps_entries", lambda *_: not began_native)
-    assert is_native_id(upload.id) == began_native
-    assert upload.complete().body == upload.complete().body and s3("GET", bucket, "k").body == BODY
-    assert any(name.startswith("\0done") for name in behind(s3, bucket)) == began_native  # Release 0.4 needs that.
-    assert (aborted.abort().status, s3("DELETE", bucket, "k").status) == (204, 204)
-    assert [name for _, name in s3.deleted_later] == [
-        part_name(each.id, number) for each in (aborted, upload) for number in (1, 2)
-    ]

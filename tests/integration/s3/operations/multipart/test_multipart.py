@@ -86,7 +86,6 @@ def test_one_etag_everywhere(s3, bucket, upload):
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_who_completes_again_hears_the_same(s3, bucket, upload):
     upload.put(1, b"x")
     first, second = upload.complete(), upload.complete()
@@ -143,7 +142,6 @@ def test_a_row_that_is_late_is_no_missing_part(s3, bucket, upload):
     assert upload.complete().status == 200
 
 
-@pytest.mark.both_formats
 def test_a_part_that_came_again_counts_before_the_listing_knows_of_it(s3, bucket, upload):
     upload.put(1, b"old one")
     upload.put(2, b"bbbb")
@@ -159,7 +157,6 @@ def test_a_part_that_came_again_counts_before_the_listing_knows_of_it(s3, bucket
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_a_part_that_was_replaced_is_not_used_by_its_old_etag(s3, bucket, upload):
     upload.put(1, b"old!")
     old = dict(upload.parts)
@@ -173,7 +170,6 @@ def test_a_part_that_was_replaced_is_not_used_by_its_old_etag(s3, bucket, upload
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_one_replaced_part_of_10000_has_a_few_asked_for(s3, bucket, upload):
     """Completion reads the marker of each hundred and the parts of one, before and after it marks the record.
 
@@ -208,19 +204,6 @@ def test_a_part_that_comes_again_as_it_was_has_nothing_asked_for(s3, bucket, upl
     ]
 
 
-@pytest.mark.long
-@pytest.mark.both_formats
-def test_what_an_earlier_release_noted_has_every_part_asked_for(s3, bucket, upload):
-    """Its mark says of no hundred that it has a replaced part, and stays when such a part comes later."""
-    for number in (1, 2, 200):
-        upload.put(number, b"old!")
-    have_listing_lag(s3, bucket)
-    headers = {"x-backend-allow-reserved-names": "true", "content-type": "a/b"}
-    s3.swift.put(f"{ACCOUNT}/{hidden_container(bucket)}/{replaced_marker_name(upload.id)}", headers)
-    s3.swift.put(f"{ACCOUNT}/{hidden_container(bucket)}/{part_name(upload.id, 200)}", headers, body=b"new!")
-    upload.put(1, b"new!")
-    listed = s3.request("GET", upload.path, f"uploadId={upload.id}").texts("ETag")
-    assert listed == [f'"{md5(body)}"' for body in (b"new!", b"old!", b"new!")]
 
 
 @pytest.mark.long
@@ -405,7 +388,6 @@ def test_parts_count_as_the_buckets_bytes(s3, bucket, upload):
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_an_upload_that_is_given_up_takes_its_parts_along(s3, bucket, upload):
     upload.put(1, b"xxxx")
     assert upload.abort().status == 204
@@ -423,7 +405,6 @@ def test_parts_that_are_not_used_go_when_the_upload_is_complete(s3, bucket, uplo
 
 @pytest.mark.long
 @pytest.mark.parametrize("how", ["s3-delete", "swift-delete", "s3-put", "swift-put", "with-segments", "by-upload"])
-@pytest.mark.both_formats
 def test_parts_go_with_their_object(s3, bucket, upload, how):
     upload.put(1, b"xxxx")
     upload.complete()
@@ -446,7 +427,6 @@ def test_parts_go_with_their_object(s3, bucket, upload, how):
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_parts_stay_as_long_as_a_version_needs_them(s3, bucket):
     s3.swift.post(f"{ACCOUNT}/{bucket}", {"x-versions-enabled": "true"})
     upload = Upload(s3, bucket)
@@ -472,7 +452,6 @@ def test_an_object_that_becomes_a_version_later_keeps_its_parts(s3, bucket, uplo
 
 @pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
-@pytest.mark.both_formats
 def test_parts_go_with_a_null_version_that_is_no_longer_current(s3, bucket, upload, method):
     upload.put(1, b"xxxx")
     upload.complete()
@@ -501,7 +480,6 @@ def test_parts_stay_with_versions_of_the_older_kind(s3, bucket, upload, kind):
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_parts_stay_when_nobody_knows_who_needs_them(s3, bucket, upload):
     upload.put(1, b"xxxx")
     upload.complete()
@@ -541,10 +519,9 @@ def test_a_write_of_a_plain_object_needs_no_other_request(s3, bucket, has_upload
     assert [method for method, _, _ in s3.swift.seen] == ["PUT", "DELETE"]
 
 
-@pytest.mark.swift_format
 def test_what_was_cut_off_after_the_object_is_finished_by_who_gives_up(s3, bucket, upload):
     upload.put(1, b"xxxx")
-    s3.swift.faults.append(fails("PUT", "\0done\0"))
+    s3.swift.faults.append(fails("DELETE", "\0open\0"))
     assert upload.complete().status == 503
     s3.swift.faults.clear()
     assert upload.abort().status == 204
@@ -552,10 +529,9 @@ def test_what_was_cut_off_after_the_object_is_finished_by_who_gives_up(s3, bucke
 
 
 @pytest.mark.long
-@pytest.mark.swift_format
 def test_a_completion_that_is_retried_after_its_object_was_overwritten_keeps_its_parts(s3, bucket, upload):
     upload.put(1, b"xxxx")
-    s3.swift.faults.append(fails("PUT", "\0done\0"))
+    s3.swift.faults.append(fails("DELETE", "\0open\0"))
     assert upload.complete().status == 503
     s3.swift.faults.clear()
     assert s3.request("PUT", f"/{bucket}/k", body=b"other").status == 200
@@ -564,7 +540,6 @@ def test_a_completion_that_is_retried_after_its_object_was_overwritten_keeps_its
 
 
 @pytest.mark.parametrize("is_checked", [False, True], ids=["before the last check", "after it"])
-@pytest.mark.both_formats
 def test_an_abort_that_overtakes_a_completion_leaves_a_whole_object(s3, bucket, upload, is_checked):
     s3.request("PUT", f"/{bucket}/k", body=b"old")
     upload.put(1, b"xxxx")
@@ -585,15 +560,13 @@ def test_an_abort_that_overtakes_a_completion_leaves_a_whole_object(s3, bucket, 
     assert s3.request("GET", f"/{bucket}/k").body == (b"xxxx" if is_checked else b"old")
     part = [part_name(upload.id, 1)]
     assert to_go(s3, bucket) == ([] if is_checked else part)
-    # The abort writes the marker of a native upload. The completion of any other deletes its own.
-    left_to_the_reaper = [commit_marker_name(upload.id)] if is_checked and is_native_id(upload.id) else []
+    left_to_the_reaper = [commit_marker_name(upload.id)] if is_checked else []
     assert [
-        name for name in behind(s3, bucket) if upload.id in name and "done" not in name
+        name for name in behind(s3, bucket) if upload.id in name
     ] == part + left_to_the_reaper
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 def test_a_part_that_arrives_after_the_completion_leaves_the_object_readable(s3, bucket, upload):
     upload.put(1, b"kept")
 
@@ -603,7 +576,7 @@ def test_a_part_that_arrives_after_the_completion_leaves_the_object_readable(s3,
             upload.complete()
 
     s3.swift.faults.append(complete_first)
-    assert upload.put(1, b"late").code == ("NoSuchUpload" if is_native_id(upload.id) else "OperationAborted")
+    assert upload.put(1, b"late").code == "NoSuchUpload"
     assert s3.request("GET", f"/{bucket}/k").body == b"kept"
 
 
@@ -650,51 +623,12 @@ def test_a_range_of_a_source_has_to_be_there(s3, bucket, upload, range_, code):
     assert s3.request("PUT", upload.path, f"uploadId={upload.id}&partNumber=1", headers).code == code
 
 
-# What Swift's own S3 API has left
+# Other rules
 
 
-SWIFTS = "Mzg4ZjM5YzYtZTM1Zi00M2E1LWE5N2MtNTI1YmQ2ZjM2N2Iz"
-
-
-@pytest.fixture
-def swifts(s3, bucket):
-    """An upload with parts 1 and 10, as it stands there."""
-    place = f"{ACCOUNT}/{bucket}+segments"
-    s3.swift.put(place)
-    headers = {
-        "x-object-sysmeta-s3api-has-content-type": "yes",
-        "x-object-sysmeta-s3api-content-type": "a/b",
-        "x-object-meta-who": "me",
-        "content-type": "application/directory",
-    }
-    s3.swift.put(f"{place}/k/{SWIFTS}", headers)
-    for number, body in ((1, b"aaaa"), (10, b"bb")):
-        s3.swift.put(f"{place}/k/{SWIFTS}/{number}", body=body)
-    return place
-
-
-@pytest.mark.swift_format
-def test_an_upload_of_swifts_is_listed_and_hidden(s3, bucket, swifts):
-    Upload(s3, bucket, "j")
-    assert s3.request("GET", f"/{bucket}", "uploads").texts("Key") == ["j", "k"]
-    assert s3.request("GET", f"/{bucket}/k", f"uploadId={SWIFTS}").texts("PartNumber") == ["1", "10"]
+def test_the_container_of_swifts_uploads_is_no_bucket(s3, bucket):
+    assert s3.swift.put(f"{ACCOUNT}/{bucket}+segments").status == 201
     assert f"{bucket}+segments" not in s3.request("GET", "/").texts("Name")
-
-
-@pytest.mark.swift_format
-def test_an_upload_of_swifts_is_gone_on_with(s3, bucket, swifts):
-    part = s3.request("PUT", f"/{bucket}/k", f"uploadId={SWIFTS}&partNumber=2", body=b"cccc")
-    parts = {1: md5(b"aaaa"), 2: part.headers["etag"], 10: md5(b"bb")}
-    assert s3.request("POST", f"/{bucket}/k", f"uploadId={SWIFTS}", body=wanted(parts)).status == 200
-    got = s3.request("GET", f"/{bucket}/k")
-    assert (got.body, got.headers["content-type"], got.headers["x-amz-meta-who"]) == (b"aaaaccccbb", "a/b", "me")
-    assert got.headers["etag"] == f'"{etag_of(b"aaaa", b"cccc", b"bb")}"'
-
-
-@pytest.mark.swift_format
-def test_an_upload_of_swifts_is_given_up(s3, bucket, swifts):
-    assert s3.request("DELETE", f"/{bucket}/k", f"uploadId={SWIFTS}").status == 204
-    assert s3.swift.get(swifts).body in (b"", b"[]")
 
 
 def test_a_part_number_may_be_padded():
@@ -710,11 +644,9 @@ def test_the_error_for_a_small_part_states_the_configured_minimum(upload):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("fault", [fails("PUT", "\0done\0"), fails("DELETE", "\0open\0")], ids=["record", "cleanup"])
-@pytest.mark.swift_format
-def test_a_completion_that_fails_after_its_object_is_stored_can_be_repeated(s3, bucket, upload, fault):
+def test_a_completion_that_fails_after_its_object_is_stored_can_be_repeated(s3, bucket, upload):
     upload.put(1, b"xxxx")
-    s3.swift.faults.append(fault)
+    s3.swift.faults.append(fails("DELETE", "\0open\0"))
     failed = upload.complete()
     assert failed.code == "ServiceUnavailable" and b"changed" not in failed.body
     s3.swift.faults.clear()

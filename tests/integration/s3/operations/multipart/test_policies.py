@@ -11,7 +11,7 @@ from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload, to_go
 from tests.support.storage_nodes import FILES, StorageNodes
 
-CLUSTERS = {"replicas": {}, "2+2": {"scheme": ErasureScheme(2, 2)}, "Swift's layout": {"engine": FILES}}
+CLUSTERS = {"replicas": {}, "2+2": {"scheme": ErasureScheme(2, 2)}}
 WRITES = {"DELETE": ("DELETE", 0), "small PUT": ("PUT", 3), "large PUT": ("PUT", 3 << 20)}
 
 
@@ -25,7 +25,8 @@ def nodes(request, tmp_path_factory):
 @pytest.mark.parametrize("has_channels", [True, False], ids=["records", "HTTP"])
 @pytest.mark.parametrize("write", WRITES)
 def test_the_parts_of_a_replaced_object_are_queued(nodes, monkeypatch, write, has_channels):
-    monkeypatch.setattr(nodes, "unknown_methods", set() if has_channels else {WRITE_CHANNEL})
+    if not has_channels:
+        monkeypatch.setattr(nodes, "refuses", lambda kind, node, environ: environ["REQUEST_METHOD"] == WRITE_CHANNEL)
     s3 = S3Site(nodes.proxy())
     bucket, (method, size) = s3.bucket(), WRITES[write]
     upload = Upload(s3, bucket)

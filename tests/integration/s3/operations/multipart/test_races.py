@@ -13,7 +13,7 @@ import pytest
 
 from objstore.account.passes.uploads import AccountUploadReaper, ReapUploads
 from objstore.core.entries import ENTRIES_FORMAT
-from objstore.core.uploads import hidden_container, is_native_id, parts_prefix, swift_upload_container
+from objstore.core.uploads import PARTS_PREFIX, hidden_container, swift_upload_container
 from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION
 from objstore.http.wsgi.hooks import OverwriteCondition
 from objstore.http.wsgi.internal_client import InternalClient
@@ -27,7 +27,7 @@ from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from tests.integration.account.passes.test_uploads import DAY_S, LateClock
 from tests.integration.s3.operations.multipart.test_endings import Steps, site_of
-from tests.integration.s3.operations.multipart.test_multipart import SWIFTS, crc32, etag_of, md5
+from tests.integration.s3.operations.multipart.test_multipart import crc32, etag_of, md5
 from tests.support.object_filters import fails
 from tests.support.object_lock import WITH_LOCK, versioning
 from tests.support.s3_site import S3Site
@@ -37,15 +37,11 @@ from tests.support.storage_nodes import StorageNodes
 BODIES = {1: b"a", 2: b"bb", 3: b"ccc", 4: b"dddd"}
 NEW = b"other"
 ONE, OTHER = (1, 2, 4), (1, 3, 4)
+SWIFTS = "Mzg4ZjM5YzYtZTM1Zi00M2E1LWE5N2MtNTI1YmQ2ZjM2N2Iz"
 _names = count()
 
-pytestmark = pytest.mark.both_formats
 
 
-@pytest.fixture(scope="module")
-def nodes(tmp_path_factory, stored_format):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=stored_format) as running:
-        yield running
 
 
 @pytest.fixture
@@ -63,26 +59,14 @@ class Race:
         if kind == "versioned":
             assert second.request("PUT", f"/{self.bucket}", "versioning", body=versioning("Enabled")).status == 200
         if is_swifts:
-            self.id, self.container = SWIFTS, swift_upload_container(self.bucket)
-            second.swift.put(f"{ACCOUNT}/{self.container}")
-            second.swift.put(f"{ACCOUNT}/{self.container}/k/{SWIFTS}", {"content-type": "a/b"})
-            self.stored_id = self._adopt()
+            self.id, segments = SWIFTS, f"{ACCOUNT}/{swift_upload_container(self.bucket)}"
+            second.swift.put(segments)
+            second.swift.put(f"{segments}/k/{SWIFTS}", {"content-type": "a/b"})
+            assert convert_uploads(second.swift.app, "AUTH_a", self.bucket, lambda *_: None) == []
         else:
             self.id = Upload(second, self.bucket, headers={"x-amz-checksum-algorithm": "CRC32"}).id
-            self.stored_id, self.container = self.id, hidden_container(self.bucket)
         assert [self.put(first, *part).status for part in BODIES.items()] == [200] * 4
         self.contents = {}
-        self.loser_status = 404 if is_native_id(self.stored_id) else 200
-        """The status of a completion that another has overtaken with a different list."""
-
-    def _adopt(self):
-        """Converts Swift's upload if the bucket has only native ones. Returns the id under which it is stored."""
-        uploads = uploads_for_daemon(InternalClient(self.second.swift.app, "test"), "AUTH_a", self.bucket)
-        if not uploads.cleanup.has_only_native_uploads(uploads.request.info):
-            return SWIFTS
-        assert convert_uploads(self.second.swift.app, "AUTH_a", self.bucket, lambda *_: None) == []
-        self.container = hidden_container(self.bucket)
-        return uploads.adopted("k", SWIFTS)
 
     def put(self, s3, number=2, body=NEW):
         return s3.request("PUT", self.path, f"partNumber={number}&uploadId={self.id}", body=body)
@@ -109,14 +93,11 @@ class Race:
 
     def queued(self):
         for s3 in (self.first, self.second):
-            yield from (name for container, name in s3.deleted_later if container == self.container)
+            yield from (name for container, name in s3.deleted_later if container == hidden_container(self.bucket))
 
     def numbers(self):
         """Returns the numbers of the parts that are stored."""
-        if self.stored_id == SWIFTS:
-            names = [row["name"] for row in json.loads(self.second.swift.get(f"{ACCOUNT}/{self.container}").body)]
-        else:
-            names = [name for name in behind(self.second, self.bucket) if name.startswith(parts_prefix(self.stored_id))]
+        names = [name for name in behind(self.second, self.bucket) if name.startswith(PARTS_PREFIX)]
         return tuple(int(last) for name in names if (last := name.replace("\0", "/").rpartition("/")[2]).isdigit())
 
     def check(self):
@@ -184,7 +165,7 @@ def new_race(nodes):
 
 
 def each_upload(test):
-    """Runs a test in each kind of bucket, and for an upload of Swift's too."""
+    """Runs a test in each kind of bucket, and for an adopted upload of Swift's too."""
     cases = [pytest.param("versioned", False, id="versioned")] + [
         pytest.param(kind, is_swifts, id=f"{kind}{'-swift' * is_swifts}", marks=pytest.mark.long)
         for kind, is_swifts in [("plain", False), ("locked", False), ("plain", True), ("versioned", True)]
@@ -200,15 +181,14 @@ def each_upload(test):
 def test_a_completion_keeps_the_parts_that_another_has_chosen(new_race, kind, is_swifts, is_overtaken):
     race = new_race(kind, is_swifts)
     stalled = [Stalled(race.first, race.complete), Stalled(race.second, race.complete_other)]
-    for each, status in zip(reversed(stalled) if is_overtaken else stalled, (200, race.loser_status), strict=True):
+    for each, status in zip(reversed(stalled) if is_overtaken else stalled, (200, 404), strict=True):
         assert each.finish().status == status
-        count = race.check()
-    assert count == (1 if kind == "plain" or is_native_id(race.stored_id) else 2)
+        assert race.check() == 1
 
 
 @pytest.mark.parametrize("is_overtaken", [True, pytest.param(False, marks=pytest.mark.long)])
-def test_the_loser_of_two_equal_completions_gets_the_result_of_the_winner(native_race, is_overtaken):
-    race = native_race
+def test_the_loser_of_two_equal_completions_gets_the_result_of_the_winner(new_race, is_overtaken):
+    race = new_race("versioned")
     stalled = [Stalled(s3, race.complete) for s3 in (race.first, race.second)]
     replies = [each.finish() for each in (reversed(stalled) if is_overtaken else stalled)]
     assert [each.headers["x-amz-version-id"] for each in replies] == race.versions() * 2
@@ -216,8 +196,8 @@ def test_the_loser_of_two_equal_completions_gets_the_result_of_the_winner(native
 
 
 @pytest.mark.parametrize("headers", [{}, pytest.param({"if-none-match": "*"}, marks=pytest.mark.long)])
-def test_a_retry_lists_and_reports_the_object_of_an_interrupted_completion(native_race, headers):
-    race = native_race
+def test_a_retry_lists_and_reports_the_object_of_an_interrupted_completion(new_race, headers):
+    race = new_race("versioned")
     race.first.swift.faults.append(fails("DELETE", "\0open\0"))
     assert race.complete(race.first).status == 503
     body = wanted({number: md5(BODIES[number]) for number in ONE})
@@ -231,56 +211,26 @@ def test_a_retry_lists_and_reports_the_object_of_an_interrupted_completion(nativ
 def test_completions_do_not_overwrite_the_nested_manifests_of_one_another(new_race, is_swifts):
     race = new_race("versioned", is_swifts)
     stalled = Stalled(race.first, race.complete)
-    assert (race.complete_other(race.second).status, stalled.finish().status) == (200, race.loser_status)
-    assert race.check() == (1 if is_native_id(race.stored_id) else 2)
+    assert (race.complete_other(race.second).status, stalled.finish().status) == (200, 404)
+    assert race.check() == 1
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("is_swifts", [False, True])
-def test_a_completion_without_a_race_deletes_the_unused_parts_at_once(new_race, is_swifts):
-    race = new_race("plain", is_swifts)
+@pytest.mark.parametrize(("kind", "is_swifts"), [("plain", False), ("plain", True), ("locked", False)])
+def test_a_completion_without_a_race_deletes_the_unused_parts_at_once(new_race, kind, is_swifts):
+    race = new_race(kind, is_swifts)
     assert race.complete(race.second, (1, 2, 4), BODIES | {2: NEW}).code == "InvalidPart"
     assert race.put(race.first).status == 200
     assert race.complete(race.second, ONE, BODIES | {2: NEW}).status == 200
     assert (race.numbers(), race.check()) == (ONE, 1)
-    assert race.second("DELETE", race.bucket, "k").status == 204
+    assert race.second("DELETE", race.bucket, "k", query={"versionId": race.versions()[0]}).status == 204
     assert list(race.queued())
 
 
-@pytest.mark.long
-@pytest.mark.swift_format
-@pytest.mark.parametrize("index", [0, 1])
-def test_the_deletion_of_one_version_keeps_the_parts_of_the_other(new_race, index):
-    race = new_race("versioned")
-    stalled = Stalled(race.first, race.complete)
-    assert (race.complete_other(race.second).status, stalled.finish().status) == (200, 200)
-    assert race.second("DELETE", race.bucket, "k", query={"versionId": race.versions()[index]}).status == 204
-    reap(race)
-    assert race.check() == 1
-    assert race.second("DELETE", race.bucket, "k", query={"versionId": race.versions()[0]}).status == 204
-    reap(race)
-    assert set(to_go(race.second, race.bucket)) == set(behind(race.second, race.bucket)) != set()
 
 
-@pytest.mark.long
-@pytest.mark.swift_format
-@pytest.mark.parametrize("is_swifts", [False, True])
-@pytest.mark.parametrize("index", [0, 1])
-def test_long_after_a_race_the_parts_go_with_the_last_version(new_race, monkeypatch, index, is_swifts):
-    race = new_race("versioned", is_swifts)
-    stalled = Stalled(race.first, race.complete)
-    assert (race.complete_other(race.second).status, stalled.finish().status) == (200, 200)
-    monkeypatch.setattr("objstore.object_layer.parts.COMMIT_S_MAX", 0)
-    assert race.second("DELETE", race.bucket, "k", query={"versionId": race.versions()[index]}).status == 204
-    assert race.check() == 1
-    assert race.second("DELETE", race.bucket, "k", query={"versionId": race.versions()[0]}).status == 204
-    assert len(list(race.queued())) >= len(BODIES)
 
 
-def reap(race):
-    client = InternalClient(race.second.swift.app, "reaper under test")
-    reaper = AccountUploadReaper(None, None, frozenset(), 0, client, LateClock(2 * DAY_S))
-    reaper.run(ReapUploads("", "", "AUTH_a", race.bucket))
 
 
 @pytest.mark.long
@@ -291,7 +241,7 @@ def test_a_stalled_completion_stores_no_broken_object_after_that_of_another_is_d
     assert stalled[1 - slow].finish().status == 200
     assert race.second("DELETE", race.bucket, "k").status == 204
     list(race.queued())
-    assert (stalled[slow].finish().status, race.check()) == ((404, 0) if is_native_id(race.stored_id) else (200, 1))
+    assert (stalled[slow].finish().status, race.check()) == (404, 0)
 
 
 def test_a_repeated_completion_with_another_list_is_refused(new_race):
@@ -320,7 +270,7 @@ def test_a_refused_completion_leaves_the_mark_of_another(new_race):
     refused, other = Stalled(race.first, race.complete), Stalled(race.second, race.complete_other)
     assert refused.finish(412).code == "PreconditionFailed"
     assert race.put(race.first, 3).code == "OperationAborted"
-    assert (race.complete(race.first).status, other.finish().status, race.check()) == (200, race.loser_status, 1)
+    assert (race.complete(race.first).status, other.finish().status, race.check()) == (200, 404, 1)
 
 
 @pytest.mark.long
@@ -352,9 +302,11 @@ def test_an_abort_keeps_the_parts_of_an_upload_of_swifts_that_is_being_completed
 
 @pytest.mark.long
 def test_the_attributes_omit_unused_parts_on_every_page(new_race):
-    race, bodies = new_race("locked"), BODIES | {5: b""}
+    race, bodies = new_race(), BODIES | {5: b""}
     assert race.put(race.first, 5, b"").status == 200
+    assert Stalled(race.second, race.complete).finish(503).status == 503  # Its mark keeps the unused parts.
     assert (race.complete(race.first, (2, 4, 5), bodies).status, race.check()) == (200, 1)
+    assert race.numbers() == tuple(bodies)
     headers = {"x-amz-object-attributes": "ObjectParts", "x-amz-max-parts": "1"}
     pages = [
         race.first.request("GET", race.path, "attributes", headers | {"x-amz-part-number-marker": marker})
@@ -451,15 +403,11 @@ def test_a_retry_of_a_part_does_not_hinder_the_completion(new_race):
 
 
 @pytest.mark.long
-def test_only_an_upload_without_majorities_does_without_marks_that_cannot_be_stored(nodes):
+def test_no_request_goes_on_without_its_mark_even_with_eventual_consistency(nodes):
     s3 = S3Site(nodes.proxy(consistency="available"), min_segment_size="1")
     race = Race(s3, s3)
     s3.swift.faults.append(fails("POST", "\0uploads\0"))
-    if nodes.has_native_format:
-        assert (race.put(s3).status, race.complete(s3).status) == (503, 503)
-        return
-    assert race.put(s3).status == 200
-    assert (race.complete(s3, ONE, BODIES | {2: NEW}).status, race.check()) == (200, 1)
+    assert (race.put(s3).status, race.complete(s3).status) == (503, 503)
 
 
 def test_marks_are_confirmed_by_a_read_while_the_replicas_are_not_in_sync(new_race, monkeypatch):
@@ -470,21 +418,16 @@ def test_marks_are_confirmed_by_a_read_while_the_replicas_are_not_in_sync(new_ra
     assert (alone.numbers(), alone.check()) == (ONE, 1)
     stalled = Stalled(race.first, race.complete)
     assert race.complete_other(race.second).status == 200
-    assert (stalled.finish().status, race.check()) == (race.loser_status, 1)
+    assert (stalled.finish().status, race.check()) == (404, 1)
 
 
 # Two uploads of one part
 
 
-@pytest.fixture
-def native_race(new_race, stored_format):
-    if stored_format < ENTRIES_FORMAT:
-        pytest.skip("Only the parts of native uploads are conditional writes.")
-    return new_race("versioned")
 
 
-def test_a_replacement_does_not_overwrite_another_that_a_completion_has_chosen(native_race):
-    race, bodies = native_race, BODIES | {2: b"chosen"}
+def test_a_replacement_does_not_overwrite_another_that_a_completion_has_chosen(new_race):
+    race, bodies = new_race("versioned"), BODIES | {2: b"chosen"}
     late = Stalled(race.second, race.put)
     assert race.put(race.first, 2, bodies[2]).status == race.complete(race.first, ONE, bodies).status == 200
     assert (late.finish().code, race.check()) == ("NoSuchUpload", 1)
@@ -492,8 +435,8 @@ def test_a_replacement_does_not_overwrite_another_that_a_completion_has_chosen(n
 
 @pytest.mark.long
 @pytest.mark.parametrize("size", [5, 2 << 20], ids=["record", "staged"])
-def test_a_new_part_does_not_overwrite_another_that_a_completion_has_chosen(native_race, monkeypatch, size):
-    race, bodies, stalled, resumed = native_race, BODIES | {5: b"chosen"}, green.Future(), green.Future()
+def test_a_new_part_does_not_overwrite_another_that_a_completion_has_chosen(new_race, monkeypatch, size):
+    race, bodies, stalled, resumed = new_race("versioned"), BODIES | {5: b"chosen"}, green.Future(), green.Future()
     put, late_body = ReplicatedWriter.put, b"x" * size
 
     def put_late(writer, plan, headers, body, etag, *more):
@@ -512,8 +455,8 @@ def test_a_new_part_does_not_overwrite_another_that_a_completion_has_chosen(nati
     assert (late.join().code, race.check()) == ("NoSuchUpload", 1)
 
 
-def test_a_new_part_takes_one_sync_on_each_of_its_drives(native_race, monkeypatch):
-    race, synced = native_race, []
+def test_a_new_part_takes_one_sync_on_each_of_its_drives(new_race, monkeypatch):
+    race, synced = new_race("versioned"), []
     for name in ("sync", "sync_data", "sync_directory", "sync_with_directory"):
         monkeypatch.setattr(Fs, name, lambda fs, target, *_: synced.append(path_of(target)))
     assert race.put(race.first, 5).status == 200
