@@ -28,7 +28,6 @@ from objstore.object.handlers.promise import PromiseHandler
 from objstore.object.handlers.put import PutHandler
 from objstore.object.handlers.read import ReadHandler
 from objstore.object.handlers.replicate import ReplicateHandler
-from objstore.object.handlers.second_links import linking_ahead
 from objstore.object.handlers.ssync import SsyncHandler
 from objstore.object.handlers.ssync_pace import ReceivingPace
 from objstore.object.handlers.ssync_records import RecordReceiver
@@ -134,7 +133,7 @@ def build(
     records = StageRecords(context, RecordCommits(context, held, late).commit)
     app = BackendApp(
         "object",
-        {"GET": read, "HEAD": read, **linking_ahead(context, late.wrap_proxied(_writes(context)))},
+        {"GET": read, "HEAD": read, **late.wrap_proxied(_writes(context))},
         {
             "REPLICATE": ReplicateHandler(
                 replication, BackfillHandler(replication, _calls(context), _sender(settings, TIME_BUDGET_S))
@@ -150,8 +149,7 @@ def build(
         own_handlers={
             COLLECT: CollectHandler(context),
             BATCH: BatchHandler(lambda request: app.respond(request)),
-            **linking_ahead(context, {COMMIT: commits}),
-            **dict.fromkeys((ABORT, DISCARD), commits),
+            **dict.fromkeys((COMMIT, ABORT, DISCARD), commits),
             PROBE: DriveProbeHandler(devices, settings.fallocate_reserve, staleness),
             TIMES: TimesHandler(context),
             CHECK: object_check_handler(replication, devices),
@@ -229,5 +227,5 @@ def engine_context(settings: ObjectServerSettings, cluster: Cluster, clock: Cloc
         writes,
         part_powers(cluster.swift_dir, cluster.policies),
         horizon=ReclaimHorizon(settings.recon_cache_path, "object", clock),
-        stored_format=cluster.stored_format,
+        prepares_space=True,
     )

@@ -180,7 +180,7 @@ def _describe_some(census: DriveCensus, items: Sequence[Item], wanted: _Wanted) 
 def _plain_records(census: DriveCensus, items: Sequence[Item], wanted: _Wanted) -> Iterator[ReplicatedRecord | None]:
     """Lazily yields the record of each packed replica without a POST, or None. That is cheaper than opening it."""
     packed = census.engine.packed(census.device, census.policy_index)
-    if packed is None or wanted.reads or wanted.headers is None or items[0][2] is not None:
+    if wanted.reads or wanted.headers is None or items[0][2] is not None:
         return repeat(None)
     return chain(_until_read_error(packed, census.power, items), repeat(None))
 

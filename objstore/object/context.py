@@ -12,7 +12,6 @@ from objstore.core.errors import (
     Conflict,
     Corrupt,
     Damaged,
-    DeviceUnavailable,
     StagedBodyMissing,
     UnknownPolicy,
 )
@@ -20,7 +19,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import environ_key, header_name
 from objstore.core.memo import by_name
 from objstore.core.names import BackendPath
-from objstore.core.policy import FILE_ENGINE, UNPACKING_ENGINE, ErasureScheme, Policies
+from objstore.core.policy import ErasureScheme, Policies
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.wsgi.request import Request
 from objstore.object.placement import Placement
@@ -41,8 +40,6 @@ from objstore.storage.engine import (
     Absent,
     Engine,
     Engines,
-    KeyEngine,
-    StagingEngine,
     StoredObject,
     Writer,
 )
@@ -104,31 +101,13 @@ class ObjectContext:
         """The scheme of each erasure-coded policy, by the policy's index."""
         return {policy.index: policy.erasure for policy in self.policies if policy.erasure is not None}
 
-    @cached_property
-    def staging_engines(self) -> Mapping[int, StagingEngine]:
-        """The engine of each policy that takes staged bodies, by the policy's index."""
-        batched = {policy.index for policy in self.policies if policy.has_write_batches}
-        return {index: engine for index, engine in self._resuming_engines.items() if index in batched}
-
-    @cached_property
-    def _resuming_engines(self) -> Mapping[int, StagingEngine]:
-        """While a conversion reloads the servers, a body may have been staged by a worker with the other engine."""
-        return {index: engine for index, engine in self.engines.items() if isinstance(engine, StagingEngine)}
-
     def resume(self, address: ObjectAddress, staged: StagedBody) -> Writer:
-        """Works like StagingEngine.resume(), and verifies the body. It runs in a thread of the drive."""
-        engine = self._resuming_engines.get(address.policy_index)
-        writer = None if engine is None else engine.resume(address, staged)
-        if writer is not None and (writer.size, writer.crc32c) == (staged.size, staged.crc):
+        """Works like Engine.resume(), and verifies the body. It runs in a thread of the drive."""
+        writer = self.engine(address).resume(address, staged)
+        if (writer.size, writer.crc32c) == (staged.size, staged.crc):
             return writer
-        if writer is not None:
-            writer.__exit__(None, None, None)
+        writer.__exit__(None, None, None)
         raise StagedBodyMissing(f"no staged body of {address.name} has the size and the CRC32C of the write")
-
-    def needs_archive_etag(self, policy_index: int) -> bool:
-        """Returns whether a policy's fragments are written in Swift's layout, in which each needs its own MD5."""
-        policy = self.policies.by_index(policy_index)
-        return policy is not None and policy.engine in (FILE_ENGINE, UNPACKING_ENGINE)
 
     def fragment(
         self, address: ObjectAddress, timestamp: Timestamp, headers: Mapping[str, str], *, is_committed: bool
@@ -276,24 +255,7 @@ class ObjectContext:
         """Works like locate(), with address_for_change()."""
         path = request.backend_path(5, 5)
         address = self.address_for_change(path, self.policy_index(request))
-        return path, address if request.header(KEYED) is None else self.keyed(address)
-
-    def keyed(self, address: ObjectAddress) -> KeyedAddress:
-        """Returns the address for a write with the header KEYED. Raises DeviceUnavailable."""
-        self.key_engine(address)
-        return KeyedAddress(*address)
-
-    def key_engine(self, address: ObjectAddress) -> KeyEngine:
-        """Raises DeviceUnavailable if the policy's engine knows no entries."""
-        engine = self._key_engines.get(address.policy_index)
-        if engine is None:
-            why = f"policy {address.policy_index} has versions in the native format, which need the packed engine"
-            raise DeviceUnavailable(address.device, why)
-        return engine
-
-    @cached_property
-    def _key_engines(self) -> Mapping[int, KeyEngine]:
-        return {index: engine for index, engine in self.engines.items() if isinstance(engine, KeyEngine)}
+        return path, address if request.header(KEYED) is None else KeyedAddress(*address)
 
     def null_address(self, whole_key: ObjectAddress) -> ObjectAddress:
         """Returns the address of a key's null entry, given that of the key as a whole."""

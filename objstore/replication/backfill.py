@@ -27,7 +27,6 @@ from operator import call
 from typing import Any
 
 from objstore.consistency.sync_state import SyncState, SyncStateStore
-from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.replication.losses.inheritance import LossInheritance
@@ -209,13 +208,10 @@ class Backfill:
             if isinstance(reply, NodeFailure):
                 _log.warning("backfill failed: %s", reply.reason)
                 break
-            # Servers without backfill respond with 200 or 400. Any other refusal says nothing about the peer's data.
-            if not reply.is_success and reply.status != HTTPStatus.BAD_REQUEST:
+            if not reply.is_success:
                 _log.warning("backfill failed: %s", NodeFailure.of_status(node, reply.status, "REPLICATE").reason)
                 break
             more = backfill.confirmed(waiting, reply.headers, reply.body)
-            if more is None:
-                return set(partitions)  # A Swift server gives no guarantee, and the cluster's guarantees exclude it.
             before, after = after, "" if more else reply.headers.get(backfill.AFTER, "")
             if not more and after <= before:
                 break

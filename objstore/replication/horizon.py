@@ -48,7 +48,7 @@ _UPDATES_PER_SETTLING = 12
 _SURVEYS_PER_SETTLING = 6
 """Another node's survey is reused for two updates."""
 _NO_SUCH_REPORT = (HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED)
-"""The responses of Swift, of earlier releases, and of servers without the recon filter."""
+"""The responses of a server without the recon filter."""
 _log = logging.getLogger("objstore.replication")
 
 

@@ -1,6 +1,6 @@
 """A cache of the partitions whose replicas were found identical. It makes anti-entropy nearly free on an idle cluster.
 
-Replicas of a partition are compared suffix by suffix, or database by database (doc/formats/replication.md). An objstore
+Replicas of a partition are compared suffix by suffix, or database by database (doc/formats/replication.md). A
 server includes its replica's change token (runtime/disk/change_tokens.py) in its responses. If all replicas match, the
 replicator records an InSyncEntry with its own token and those of the other replicas. Each later pass then does the
 following:
@@ -12,9 +12,7 @@ following:
 3. It runs a full comparison of each partition for which a token has changed.
 
 Tokens decide only what is compared. They never prove that data is equal or may be removed. Any doubt causes a full
-comparison: a missing or unstable token, a new ring, an invalid response, or a server that does not support the request.
-Swift's servers and older objstore servers never return a token, so they never receive that request. An entry expires
-after at most LIFE_S.
+comparison: a missing or unstable token, a new ring, or an invalid response. An entry expires after at most LIFE_S.
 """
 
 import json

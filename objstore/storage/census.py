@@ -1,7 +1,7 @@
 """Lists what a drive has of each object of a policy, in the order of the hashes and without reading any object.
 
-It works with every engine: records come from the packed index, and files from their directories. Every call blocks on
-the drive, and raises OSError, DeviceUnavailable or PowerMismatch.
+Records come from the packed index, and files from their directories. Every call blocks on the drive, and
+raises OSError, DeviceUnavailable or PowerMismatch.
 """
 
 import os

@@ -15,12 +15,10 @@ Paths are str, because they are passed directly to system calls thousands of tim
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 from typing import NamedTuple
 
 from objstore.core.errors import LockTimeout
 from objstore.core.policy import policy_directory
-from objstore.runtime.disk import presence
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -40,17 +38,8 @@ class DriveDirectories(NamedTuple):
         return f"{self.path}/{policy_directory('objects', policy_index)}"
 
     def packed(self, policy_index: int) -> str:
-        """Returns the directory of a policy's packed objects, which exists only if the packed engine has used it."""
+        """Returns the directory of a policy's packed objects, which is created with the first of them."""
         return f"{self.data(policy_index)}/{PACKED}"
-
-    def has_packed_records(self, policy_index: int) -> bool:
-        """Returns whether any volume of a policy is not empty. Raises OSError."""
-        directory = self.packed(policy_index)
-        return any(path.stat().st_size for path in presence.matching(Path(directory), "*-*.v*"))
-
-    def has_had_entries(self, policy_index: int) -> bool:
-        """Returns whether the log of a policy has ENTRIES_MARK (packed/volumes.py). Raises OSError."""
-        return any(presence.matching(Path(self.packed(policy_index)), "*-*.v2"))
 
     def sync_state(self, policy_index: int) -> str:
         """Returns the file that consistency/sync_state.py keeps. While it is empty, no partition is in sync."""

@@ -1,9 +1,9 @@
 """The contract of a storage engine, through which all code outside storage/ reaches stored objects.
 
 Engine serves the requests of clients, StoredPartition serves replication and audit, and CachedReader serves a proxy on
-the same node. Each policy has one engine (engines.py). DiskEngine (files/) stores objects as doc/formats/objects.md
-specifies, PackedEngine (packed/) packs the small ones into volumes, and MemoryEngine (memory/) keeps them in
-dictionaries, for tests. The contract suites, test_engine_contract.py and test_partition_contract.py, run against all.
+the same node. Each policy has one engine (engines.py). PackedEngine (packed/) packs small objects into volumes and
+keeps the others as files (files/). MemoryEngine (memory/) keeps all in dictionaries, for tests. The contract suites,
+test_engine_contract.py and test_partition_contract.py, run against both.
 
 Every call may block on a drive, so a server makes it in a native thread of that drive. No call logs or uses green
 primitives. Expected outcomes are returned as values (Absent), and errors are those of core/errors.py.
@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from types import TracebackType
-from typing import Protocol, Self, runtime_checkable
+from typing import Protocol, Self
 
 from objstore.core.part_power import PowerState
 from objstore.core.timestamp import Timestamp
@@ -30,32 +30,21 @@ from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
 from objstore.storage.resolve import LiveSet, ObjectFile, versions_of
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 from objstore.wire.entries import EntryPage, KeyHead
-from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_LENGTH, CommitResult, Fragment, FragmentVersions
-from objstore.wire.header_values import Header, count
+from objstore.wire.fragments import OBJECT_LENGTH, CommitResult, Fragment, FragmentVersions
+from objstore.wire.header_values import count
 from objstore.wire.staging import StagedBody
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
 """The metadata key of the body's CRC32C, in 8 hex digits. It is written on every PUT and never shown to clients."""
 CRC_ETAG = CRC_HEADER + "-etag"
-"""The ETag of the fragment archive that CRC_HEADER belongs to.
-
-Swift gives a fragment that it rebuilds all metadata of another fragment except the ETag, and so a wrong CRC32C.
-"""
+"""Some fragment files have this key, with the ETag of the archive that CRC_HEADER belongs to (files/metadata.py)."""
 TIMESTAMP, CONTENT_LENGTH, CONTENT_TYPE, ETAG = "x-timestamp", "content-length", "content-type", "etag"
 CONTENT_TYPE_TIMESTAMP = "content-type-timestamp"
 
 
 def data_headers(timestamp: Timestamp, headers: Mapping[str, str], size_bytes: int, crc: int) -> dict[str, str]:
     """Returns the metadata of an upload: the given headers, plus the timestamp, length and checksum."""
-    stored = {TIMESTAMP: timestamp.internal, **headers, CONTENT_LENGTH: str(size_bytes), CRC_HEADER: crc_text(crc)}
-    if FRAGMENT_INDEX in headers and ETAG in headers:
-        stored[CRC_ETAG] = headers[ETAG]
-    return stored
-
-
-def has_foreign_crc(header: Header) -> bool:
-    """Returns whether metadata has the CRC32C of another fragment archive than the one that it describes."""
-    return header(CRC_ETAG) not in (None, header(ETAG))
+    return {TIMESTAMP: timestamp.internal, **headers, CONTENT_LENGTH: str(size_bytes), CRC_HEADER: crc_text(crc)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -215,37 +204,25 @@ class StagingWriter(Writer, Protocol):
         """Ends the body, and lets every process resume() it. Raises InsufficientStorage."""
 
 
-@runtime_checkable
-class StagingEngine(Protocol):
-    """An optional capability of an Engine: bodies that arrive before their writes (wire/staging.py)."""
+class PromiseStore(Protocol):
+    """The methods of Engine that concern promises. A Batch has them too."""
 
-    def stage(self, address: ObjectAddress, size_bytes: int | None, token: str) -> StagingWriter:
-        """Works like Engine.create(), but leaves the object's place on the drive untouched."""
-
-    def resume(self, address: ObjectAddress, staged: StagedBody) -> Writer:
-        """Returns an upload that holds a shared body and needs only commit(). Each call returns an independent one.
-
-        The caller must compare its size and checksum. Raises StagedBodyMissing or InsufficientStorage.
-        """
-
-
-@runtime_checkable
-class KeyEngine(Protocol):
-    """An optional capability of an Engine: keys whose versions are entries (storage/keys.py).
-
-    `null` is the address of a key's null entry. A write to a KeyedAddress raises Conflict unless it follows every
-    entry, and KeyPromised if it is a removal and a promise of the key is unresolved.
-    """
+    def live(self, address: ObjectAddress) -> LiveSet: ...
 
     def latest_entry(self, null: ObjectAddress) -> LatestEntry: ...
 
-    def entry_page(self, null: ObjectAddress, below: Timestamp) -> EntryPage: ...
+    def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None: ...
 
-    def promise_key(self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
-        """Works like Engine.promise() for a new entry. The other methods for promises take key_address(null)."""
+    def promise_key(
+        self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp
+    ) -> LatestEntry: ...
+
+    def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None: ...
+
+    def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]: ...
 
 
-class Batch(Protocol):
+class Batch(PromiseStore, Protocol):
     """Several small writes to one drive, which may share one sync. Engine.batch() opens it.
 
     Each method behaves like the Engine method of its name, and sees the earlier writes of the batch. A write that
@@ -291,27 +268,6 @@ class Batch(Protocol):
     def commit_version(
         self, address: ObjectAddress, timestamp: Timestamp, *, is_forced: bool = False
     ) -> CommitResult: ...
-
-
-class PromiseStore(Protocol):
-    """The methods of Engine and KeyEngine that concern promises. A Batch whose writes share a sync has them too.
-
-    A promise of such a batch shares that sync, and release 0.4 does not find it.
-    """
-
-    def live(self, address: ObjectAddress) -> LiveSet: ...
-
-    def latest_entry(self, null: ObjectAddress) -> LatestEntry: ...
-
-    def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None: ...
-
-    def promise_key(
-        self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp
-    ) -> LatestEntry: ...
-
-    def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None: ...
-
-    def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]: ...
 
 
 class StoredPartition(Protocol):
@@ -365,8 +321,8 @@ class StoredPartition(Protocol):
     def changed_since(self, since_ns: int) -> Iterator[str]:
         """Yields the hashes of all objects written here since a wall-clock time, and possibly of some others."""
 
-    def convert(self, limit: int) -> int:
-        """Moves up to `limit` objects into the form in which the engine would write them now. Returns their number.
+    def pack_files(self, limit: int) -> int:
+        """Packs up to `limit` objects that are files although they are small, and returns their number.
 
         Calls on one handle continue one pass over the partition, and 0 means that the pass is complete. An object
         that is corrupt or changes meanwhile may be left out. Raises DeviceUnavailable or LockTimeout.
@@ -431,12 +387,8 @@ class CachedReader(Protocol):
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
         """Opens an object. A body without a descriptor has been verified. Raises DamagedObject or NameMismatch."""
 
-
-class CachedKeyReader(CachedReader, Protocol):
-    """An optional capability of a CachedReader."""
-
     def latest_entry(self, null: ObjectAddress, opens: bool) -> tuple[LatestEntry, StoredObject | Absent | None]:
-        """Works like KeyEngine.latest_entry(). With `opens`, it also opens that entry if there is a settled one."""
+        """Works like Engine.latest_entry(). With `opens`, it also opens that entry if there is a settled one."""
 
 
 class Engine(Protocol):
@@ -451,6 +403,10 @@ class Engine(Protocol):
     LostPromise: The order is WriteOrder.PROMISED, but the write holds no valid promise.
     Conflict: The order is LAST or PROMISED, and a newer version is stored. Or it is LAST or UNIQUE, and a stored body
         has the same timestamp.
+
+    The versions of a key are entries (storage/keys.py), and `null` is the address of its null entry. A write to a
+    KeyedAddress raises Conflict unless it follows every entry, and KeyPromised if it is a removal and a promise of the
+    key is unresolved.
     """
 
     def open(self, address: ObjectAddress, preferences: Wanted = None) -> StoredObject | Absent:
@@ -462,11 +418,27 @@ class Engine(Protocol):
     def live(self, address: ObjectAddress) -> LiveSet:
         """Returns the live set of an object, with its timestamps, without opening a file. Raises DeviceUnavailable."""
 
+    def latest_entry(self, null: ObjectAddress) -> LatestEntry: ...
+
+    def entry_page(self, null: ObjectAddress, below: Timestamp) -> EntryPage: ...
+
     def check_free_space(self, device: str, incoming_bytes: int) -> None:
         """Raises InsufficientStorage if an upload of this size would reach the drive's reserve."""
 
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
         """Begins an upload of size_bytes, which is None if the size is unknown. Raises InsufficientStorage."""
+
+    def stage(self, address: ObjectAddress, size_bytes: int | None, token: str) -> StagingWriter:
+        """Works like create() for a body that arrives before its write (wire/staging.py).
+
+        It leaves the object's place on the drive untouched.
+        """
+
+    def resume(self, address: ObjectAddress, staged: StagedBody) -> Writer:
+        """Returns an upload that holds a shared body and needs only commit(). Each call returns an independent one.
+
+        The caller must compare its size and checksum. Raises StagedBodyMissing or InsufficientStorage.
+        """
 
     def store(
         self,
@@ -559,6 +531,9 @@ class Engine(Protocol):
         Raises Conflict if a newer version is stored, and Promised while another write holds a promise.
         """
 
+    def promise_key(self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
+        """Works like promise() for a new entry. The other methods for promises take key_address(null)."""
+
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         """Releases the promise to the write with this timestamp, which will not arrive."""
 
@@ -615,14 +590,20 @@ class Engine(Protocol):
         Raises DeviceUnavailable.
         """
 
-    def packed(self, device: str, policy_index: int) -> PackedObjects | None:
-        """Returns bulk access to a drive's packed objects, or None if the engine packs nothing. It does not block."""
+    def packed(self, device: str, policy_index: int) -> PackedObjects:
+        """Returns bulk access to a drive's packed objects. It does not block."""
 
     def maintain(self, device: str, policy_index: int) -> bool:
         """Does a bounded piece of the engine's background work on a drive, and returns whether there may be more.
 
         The packed engine erases dead records, reclaims their space and rebuilds its index. A daemon calls this until
         it returns False. Raises DeviceUnavailable, LockTimeout or OSError.
+        """
+
+    def remove_postponed(self, device: str, policy_index: int) -> bool:
+        """Removes some files of deleted objects that batches have left for later. Returns whether there may be more.
+
+        Raises OSError or DomainError.
         """
 
     def placement(self, device: str, policy_index: int) -> DrivePower | None:
@@ -637,10 +618,9 @@ class Engine(Protocol):
         The work is durable when the iterator ends, and a later call continues after an interruption. Raises
         DeviceUnavailable, PowerMismatch, LockTimeout or OSError.
         """
-        return iter(())
 
     def link_ahead(self, address: ObjectAddress, next_power: int) -> None:
-        """Durably links an object's files into the partition of the next power, as Swift's servers need it."""
+        """Durably links an object's files into the partition of the next power, for the relinker."""
 
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         """Returns the change token of each partition (core/change_tokens.py), whether or not it exists.

@@ -106,7 +106,7 @@ def object_files(drive: Path) -> Iterator[Path]:
 
 
 def location(policy_index: int, partition: int, hash_hex: str) -> str:
-    """Returns the directory, relative to a drive, of an object in the file engine's format. It does not block.
+    """Returns the directory, relative to a drive, of an object that is a file. It does not block.
 
     If hash_hex is "", this is the directory of the partition.
     """

@@ -4,7 +4,7 @@ The functions take the entries as a KeyRecords, which an engine provides. Positi
 doc/decisions/0074-version-entries.md.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple, Protocol
 
 from objstore.core.entries import entry_id, null_position
@@ -12,8 +12,9 @@ from objstore.core.errors import Conflict, KeyPromised, LostPromise, Promised
 from objstore.core.hashing import WHOLE_KEY_TICKS, entry_digest
 from objstore.core.timestamp import Timestamp
 from objstore.storage.address import ObjectAddress
-from objstore.storage.promises import BootTime, Promise
-from objstore.storage.resolve import LiveSet
+from objstore.storage.promises import BootTime, Promise, WriteAdmission
+from objstore.storage.resolve import TOMBSTONE, LiveSet
+from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.entries import EntryPage, EntryState, KeyHead
 from objstore.wire.object_read import WRITTEN
 
@@ -159,6 +160,40 @@ def id_in(address: ObjectAddress) -> int | None:
 
 
 # Admission
+
+
+def admit(
+    address: ObjectAddress,
+    name: str,
+    admission: WriteAdmission,
+    last_promise: Callable[[ObjectAddress], Promise | None],
+    look: Callable[[], KeyRecords],
+) -> tuple[WriteAdmission, ObjectAddress | None]:
+    """Checks the write of a record or file against its key, which look() returns. Raises Conflict or LostPromise.
+
+    Returns the checks that remain for the entry itself, and the address of the promise that the write fulfils.
+    """
+    if admission.is_post:
+        return admission, None
+    own, stamp, is_removal = id_in(address), admission.timestamp, name.endswith(TOMBSTONE)
+    whole = key_address(address)
+    promise = last_promise(whole)
+    is_addition = address.is_keyed and not is_removal
+    if promise is None and not is_addition:
+        return admission, None
+    key = look()
+    promise = open_promise(promise, key)
+    if not is_addition:
+        position = null_position(stamp).ticks if own is None and not is_removal else own
+        check_other_write(address.name, position, is_removal, address.is_keyed, promise, admission.machine())
+        return admission, None
+    if own is not None and key.entry(own).names:
+        pass  # The entry's own checks report that its id is taken.
+    elif admission.order is WriteOrder.PROMISED:
+        check_promised(address.name, stamp, key, promise, admission.machine())
+    else:
+        check_addition(address.name, stamp, key, promise)
+    return admission._replace(order=WriteOrder.LAST), whole if admission.order is WriteOrder.PROMISED else None
 
 
 def open_promise(promise: Promise | None, key: KeyRecords) -> Promise | None:

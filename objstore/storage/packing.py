@@ -1,4 +1,4 @@
-"""An optional capability of an engine: bulk access to the small objects that it packs into shared files.
+"""Bulk access to the small objects that an engine packs into shared files.
 
 Replication and audit use it to work on many partitions at once, at a cost that does not depend on the number of
 suffixes. An object counts as packed if its live data or tombstone is. Like the rest of the contract (engine.py), every
@@ -22,10 +22,6 @@ EMPTY_DIGEST = blake2b(b"((0, 0), [], b'')", digest_size=DIGEST_BYTES).digest()
 class PackedObjects(Protocol):
     """The packed objects of one policy on one drive. Engine.packed() returns it."""
 
-    @property
-    def is_packing(self) -> bool:
-        """Whether new small objects are packed. If not, the drive is being converted to files."""
-
     def digests(self, partitions: Iterable[int]) -> Iterator[bytes]:
         """Lazily yields DIGEST_BYTES bytes that summarize each partition, including the objects that are not packed.
 
@@ -42,6 +38,9 @@ class PackedObjects(Protocol):
 
     def is_all_packed(self, partition: str) -> bool:
         """Returns whether inventory() covers the whole partition. False is always a safe result."""
+
+    def file_suffixes(self, partition: str) -> set[str]:
+        """Returns at least the suffixes with objects that inventory() omits, without a scan of them."""
 
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         """Sorts pairs of a partition and a hash by their position on the drive, and omits those that are not packed."""
@@ -79,14 +78,6 @@ class PackedObjects(Protocol):
         """Works like StoredPartition.scan(), but omits objects that have only records."""
 
 
-@runtime_checkable
-class FileSuffixes(Protocol):
-    """An optional capability of PackedObjects: where the objects are that are not packed, without a scan of them."""
-
-    def file_suffixes(self, partition: str) -> set[str]:
-        """Returns at least the suffixes with objects that inventory() omits."""
-
-
 class RecordSize(NamedTuple):
     """A live record. `name` is the one that its file would have, and written_s is the wall-clock time of its write."""
 
@@ -104,11 +95,6 @@ class RecordIndex(Protocol):
         """Returns those of about `limit` objects from a hash on, and the hash at which more follow, if any do."""
 
     def records_of(self, hashes: Sequence[str]) -> dict[str, list[RecordSize]]: ...
-
-
-def packing(packed: PackedObjects | None) -> PackedObjects | None:
-    """Returns the result of Engine.packed() if the engine packs new objects, and None otherwise."""
-    return packed if packed is not None and packed.is_packing else None
 
 
 def without_indexes(suffix_hashes: Mapping[str, str]) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""The Batch of an engine whose writes cannot share a sync."""
+"""The Batch of writes that cannot share a sync."""
 
 from collections.abc import Sequence
 
@@ -17,6 +17,12 @@ class SeparateWrites:
         self.post = engine.post
         self.delete = engine.delete
         self.commit_version = engine.commit_version
+        self.live = engine.live
+        self.latest_entry = engine.latest_entry
+        self.promise = engine.promise
+        self.promise_key = engine.promise_key
+        self.withdraw = engine.withdraw
+        self.unresolved_promises = engine.unresolved_promises
 
     def expect(self, addresses: Sequence[ObjectAddress]) -> None:
         """Does nothing, because each write looks its object up."""

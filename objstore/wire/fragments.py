@@ -4,11 +4,11 @@ A version of an object is first *prepared*: its fragment is stored beside the ol
 not see it. A *commit* makes it the object, and drops everything older. See doc/formats/fragments.md.
 
 A PUT (object_put.py) or its record (write_records.py) describes the fragment with the headers of fragment_headers().
-It commits at once, unless it has two phases or this header:
+It commits at once, unless it has this header:
 
     > X-Backend-No-Commit: True                       prepare only, and send no rows
 
-These requests are extensions. Each names a version with X-Timestamp:
+Each of these requests names a version with X-Timestamp:
 
     > COMMIT /device/partition/account/container/object      with update targets, as in a PUT
     > X-Object-Sysmeta-Objstore-Write: <identity>            only if the fragment belongs to this write
@@ -24,8 +24,6 @@ GET and HEAD return the committed version, unless the request has preferences:
     > X-Backend-Fragment-Preferences: [{"timestamp": "1795238391.60553", "exclude": [0]}, …]
 
     < X-Backend-Data-Timestamp                        the version in this response
-    < X-Backend-Durable-Timestamp                     the committed version, if there is one
-    < X-Backend-Fragments: {"1795238391.60553": [2]}  the indexes of every version
 
 The responses to all of these, and to TIMES, PROMISE and POST, list everything that the drive has of the name:
 
@@ -44,7 +42,7 @@ from objstore.core.http.ranges import ByteSpan
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.wire.consistency.times import ReplicaTimes, timestamp_in
 from objstore.wire.header_values import Header
-from objstore.wire.object_read import CHANGED, DURABLE, VERSIONS, WRITTEN
+from objstore.wire.object_read import CHANGED, VERSIONS, WRITTEN
 
 COMMIT, ABORT, DISCARD = "COMMIT", "ABORT", "DISCARD"
 
@@ -67,7 +65,6 @@ BY_SEALS = (title(VERIFIES_SEALS), "yes")
 """Tells the server of a GET that the reader verifies each fragment that has a seal."""
 OBJECT_RANGE = "x-backend-objstore-object-range"
 """In a GET, a range of the object. A response that repeats it has the archive's slice of it (erasure/slices.py)."""
-FRAGMENTS = "x-backend-fragments"
 SSYNC_INDEX = "x-backend-ssync-frag-index"
 
 INDEX_MAX = 255
@@ -154,21 +151,13 @@ class FragmentVersions(NamedTuple):
             items.append(f"{self.posted.internal}#{_POSTED}")
         return {VERSIONS: ",".join(items)} if items else {}
 
-    def swift_headers(self) -> dict[str, str]:
-        """Returns the headers in which Swift's proxies and daemons expect the versions."""
-        indexes: dict[str, list[int]] = {}
-        for fragment in self.fragments:
-            indexes.setdefault(fragment.timestamp.internal, []).insert(0, fragment.index)
-        committed = self.committed
-        return {FRAGMENTS: json.dumps(indexes)} | ({} if committed is None else {DURABLE: committed.internal})
-
     @classmethod
     def of(cls, status: int, headers: Mapping[str, str]) -> FragmentVersions:
-        """Parses a response, which may be Swift's. Raises ValueError."""
+        """Parses a response. Raises ValueError."""
         try:
             text = headers.get(VERSIONS)
-            return cls._of_swift(status, headers) if text is None else cls._parse(text)
-        except (InvalidTimestamp, AttributeError, TypeError, RecursionError) as error:
+            return cls._without_fragments(status, headers) if text is None else cls._parse(text)
+        except InvalidTimestamp as error:
             raise ValueError(f"invalid list of fragments: {error}") from None
 
     @classmethod
@@ -183,19 +172,11 @@ class FragmentVersions(NamedTuple):
         return cls(tuple(fragments), others.get(_DELETED), others.get(_POSTED))
 
     @classmethod
-    def _of_swift(cls, status: int, headers: Mapping[str, str]) -> FragmentVersions:
+    def _without_fragments(cls, status: int, headers: Mapping[str, str]) -> FragmentVersions:
+        if WRITTEN in headers and status in _WITH_OBJECT:
+            raise ValueError("the response has an object, but lists no fragments")
         changed = timestamp_in(headers, CHANGED)
-        if FRAGMENTS not in headers:
-            if WRITTEN in headers and status in _WITH_OBJECT:
-                raise ValueError("the response has an object, but lists no fragments")
-            return cls(deleted=changed if status == CommitResult.MISSING.value and changed.is_set() else None)
-        committed = timestamp_in(headers, DURABLE)
-        listed = [(Timestamp.parse(at), indexes) for at, indexes in json.loads(headers[FRAGMENTS]).items()]
-        fragments = [
-            Fragment(at, int(i), at == committed) for at, indexes in listed for i in indexes if at >= committed
-        ]
-        posted = changed if changed > timestamp_in(headers, WRITTEN) else None
-        return cls(tuple(sorted(fragments, reverse=True)), None, posted)
+        return cls(deleted=changed if status == CommitResult.MISSING.value and changed.is_set() else None)
 
 
 class Preference(NamedTuple):

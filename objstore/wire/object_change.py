@@ -9,8 +9,6 @@ Some of these headers also apply to PUT (object_put.py).
                                                     repeats; 409 if the stored body is later
     > X-Backend-Clean-Expiring-Object-Queue: f      leave the queue entry of an old X-Delete-At to other servers;
                                                     without it, this server removes the entry (expiry_queue.py)
-    > X-Backend-Next-Part-Power: <number>           the ring will soon have 2^number partitions, so a server without
-                                                    a ring links the file into its future partition too
     > X-Backend-Replication: true                   a replicated copy: no rows are sent, and it may have expired
     > X-Backend-Replication-Headers: <name> …       with it: headers to store even if the server does not allow them
 
@@ -47,7 +45,6 @@ READ_VERSION = "x-backend-objstore-read-version"
 """The version id that the same read has returned. The POST gets 409 if another version is current by now."""
 ON_QUORUM = "x-backend-objstore-on-quorum"
 """In the proxy's response to a POST: a quorum has stored it, so no later conditional write misses it."""
-PART_POWER_MAX = 32
 OF_LATER_CONTAINER = "The object belongs to a container that has replaced the one of this request."
 
 
@@ -75,15 +72,6 @@ def is_replaced_since_read(header: Header, written: Timestamp, stored: Mapping[s
     return read_at is not None and written.normal > read_at and LINK_TARGET not in stored
 
 
-def next_part_power(header: Header) -> int | None:
-    """Returns the next part power, or None if the ring's partition count is not changing."""
-    text = header(NEXT_PART_POWER) or ""
-    if not (text.isascii() and text.isdigit()):
-        return None
-    power = int(text)
-    return power if 0 < power <= PART_POWER_MAX else None
-
-
 def replacement_headers(replaced: Mapping[str, str]) -> dict[str, str]:
     """Returns the response headers of a write that replaces an object with these stored headers."""
     if is_deleted(replaced.get("content-type", "")):
@@ -107,7 +95,7 @@ def if_delete_at(header: Header) -> int | None:
     text = header("x-if-delete-at")
     if text is None:
         return None
-    # Swift's expirer sends the value with decimals.
+    # The expirer sends the value with decimals.
     seconds, _, decimals = text.partition(".")
     if not (text.isascii() and seconds.isdigit() and (not decimals or decimals.isdigit())):
         raise BadRequest("Bad X-If-Delete-At header value")

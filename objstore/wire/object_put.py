@@ -1,24 +1,20 @@
-"""PUT of an object, from a proxy (>) to an object server (<).
+"""The body of an object, from a proxy (>) to an object server (<).
 
-The proxy forwards the client's headers. The server stores metadata, system metadata and the headers in its
-allowed_headers. A small body follows the head at once, with its MD5 as Etag. For any other body the proxy waits for 100
-Continue, and values that are known only at the end follow the body as footers:
+A PUT has a plain body with its MD5 as Etag, or names a body that has been staged (staging.py). The proxy forwards the
+client's headers. The server stores metadata, system metadata and the headers in its allowed_headers.
 
     > PUT /device/partition/account/container/object
+    > X-Objstore-Body-Crc32c                                 of a fragment archive, which then needs no Etag
+    < 201 Created; 409 if the stored object is at least as new; 422 if the body fails verification
+
+The body of STAGE is framed, because its checksum is known only at its end, and follows it as a footer:
+
     > Transfer-Encoding: chunked
     > Expect: 100-continue
-    > X-Backend-Obj-Metadata-Footer: yes
     > X-Backend-Obj-Multipart-Mime-Boundary: <boundary>
     > X-Backend-Obj-Content-Length: <bytes of the object>    if the size is known
-    > X-Backend-Obj-Multiphase-Commit: yes                   two phases, for erasure coding
-    > X-Backend-Objstore-Crc: yes                            extension: the footers can have a CRC32C
 
-    < 100 Continue                                           or an error (409, 412, 507) before any body is sent
-    < X-Obj-Metadata-Footer: yes                             without it, the proxy sends the plain body or nothing
-    < X-Obj-Multiphase-Commit: yes
-    < X-Objstore-Crc: yes                                    extension: the CRC32C is verified and the Etag trusted
-    < X-Objstore-Targets: yes                                extension: the footers may name more update targets
-    < X-Objstore-Dates: yes                                  extension: they may set a later X-Objstore-Timestamp
+    < 100 Continue
 
     > --<boundary>
     > X-Document: object body
@@ -28,20 +24,20 @@ Continue, and values that are known only at the end follow the body as footers:
     > X-Document: object metadata
     > Content-MD5: <of the next line, in hex>
     >
-    > {"Etag": …, "X-Objstore-Body-Crc32c": …, "X-Object-Sysmeta-…": …}
-    > --<boundary>--
+    > {"X-Objstore-Body-Crc32c": …}
+    > --<boundary>                                           the end of the chunked body
 
-    < 201 Created; 409 if the stored object is at least as new; 422 if the body or the footers fail verification
+    < 100 Continue; 422 if the body or the footers fail verification
 
-With two phases, the last line is an open --<boundary>, which ends the chunked body. A second 100 Continue reports that
-all data is on disk, and a second chunked body with X-Document: put commit makes the object visible.
+    > X-Document: put commit                                 the second phase, which is a second chunked body
 
-Lines end with CRLF. The CRLF before a boundary belongs to the boundary. shared_upload.py describes another extension.
+Lines end with CRLF. The CRLF before a boundary belongs to the boundary. shared_upload.py describes how the object
+bypasses the socket on one machine.
 """
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import NamedTuple, Protocol
 
 from objstore.core.errors import BadRequest, ClientDisconnected
@@ -52,7 +48,6 @@ from objstore.wire.shared_upload import SHARED_MEMORY
 SAME_WRITE = "x-objstore-same-write"
 """Marks a 409 whose cause is a copy of the same PUT, which was repeated or overtaken by replication."""
 CRC_FOOTER = "X-Objstore-Body-Crc32c"
-TIMESTAMP_FOOTER = "X-Objstore-Timestamp"
 MAX_HEAD_BYTES = 4096
 MAX_FOOTER_BYTES = 1 << 18
 _PIECE_BYTES = 65536
@@ -65,73 +60,24 @@ class Framing(NamedTuple):
 
     boundary: str
     length: int | None
-    has_crc: bool = True
-    has_commit: bool = False
 
     def headers(self) -> list[tuple[str, str]]:
         found = [
             ("Transfer-Encoding", "chunked"),
             ("Expect", "100-continue"),
-            ("X-Backend-Obj-Metadata-Footer", "yes"),
             ("X-Backend-Obj-Multipart-Mime-Boundary", self.boundary),
         ]
-        if self.has_crc:
-            found.append(("X-Backend-Objstore-Crc", "yes"))
         if self.length is not None:
             found.append(("X-Backend-Obj-Content-Length", str(self.length)))
-        if self.has_commit:
-            found.append(("X-Backend-Obj-Multiphase-Commit", "yes"))
         return found
 
 
-def framing_of(header: Header) -> Framing | None:
-    """Parses the framing from request headers. Returns None for a plain body. Raises BadRequest."""
-    if not is_true(header("x-backend-obj-metadata-footer")):
-        return None
-    boundary = header("x-backend-obj-multipart-mime-boundary")
+def framing_of(header: Header) -> Framing:
+    """Parses the framing from request headers. Raises BadRequest."""
+    boundary, length = header("x-backend-obj-multipart-mime-boundary"), header("x-backend-obj-content-length") or ""
     if not boundary:
         raise BadRequest("X-Backend-Obj-Multipart-Mime-Boundary is missing")
-    has_crc, has_commit = header("x-backend-objstore-crc"), header("x-backend-obj-multiphase-commit")
-    return Framing(boundary, object_length(header), is_true(has_crc), is_true(has_commit))
-
-
-def object_length(header: Header) -> int | None:
-    """Returns the size of the object in a chunked body, if the sender has declared it."""
-    text = header("x-backend-obj-content-length") or ""
-    return int(text) if text.isascii() and text.isdigit() else None
-
-
-class UploadCapabilities(NamedTuple):
-    """The capabilities that a server announces in its 100 Continue.
-
-    commit: It commits in two phases.
-    footers: It accepts footers.
-    crc: It trusts their Etag if they have a CRC32C.
-    targets: It sends rows to update targets that the footers name.
-    dates: It accepts a timestamp in the footers.
-    """
-
-    commit: bool = False
-    footers: bool = False
-    crc: bool = False
-    targets: bool = False
-    dates: bool = False
-
-    def headers(self) -> list[tuple[str, str]]:
-        return [(name, "yes") for name, is_offered in zip(_OFFERS, self, strict=True) if is_offered]
-
-    @classmethod
-    def of(cls, headers: Mapping[str, str]) -> UploadCapabilities:
-        return cls(*[is_true(headers.get(name.lower())) for name in _OFFERS])
-
-
-_OFFERS = (
-    "X-Obj-Multiphase-Commit",
-    "X-Obj-Metadata-Footer",
-    "X-Objstore-Crc",
-    "X-Objstore-Targets",
-    "X-Objstore-Dates",
-)
+    return Framing(boundary, int(length) if length.isascii() and length.isdigit() else None)
 
 
 def mime_preamble(boundary: str) -> bytes:
@@ -139,17 +85,17 @@ def mime_preamble(boundary: str) -> bytes:
     return f"--{boundary}\r\nX-Document: object body\r\n\r\n".encode("latin-1")
 
 
-def mime_epilogue(boundary: str, footers: Mapping[str, str], *, is_last: bool = True) -> bytes:
-    """Returns the bytes that follow the object. is_last is False if a commit follows in a second chunked body."""
+def mime_epilogue(boundary: str, footers: Mapping[str, str]) -> bytes:
+    """Returns the bytes that follow the object."""
     document = json.dumps(footers).encode()
     checksum = hashlib.md5(document, usedforsecurity=False).hexdigest().encode()
-    return b"\r\n--%b\r\nX-Document: object metadata\r\nContent-MD5: %b\r\n\r\n%b\r\n--%b%b" % (
-        boundary.encode("latin-1"), checksum, document, boundary.encode("latin-1"), b"--" if is_last else _CRLF,
+    return b"\r\n--%b\r\nX-Document: object metadata\r\nContent-MD5: %b\r\n\r\n%b\r\n--%b\r\n" % (
+        boundary.encode("latin-1"), checksum, document, boundary.encode("latin-1"),
     )  # fmt: skip
 
 
 def commit_document(boundary: str) -> bytes:
-    """Returns the second chunked body of a PUT with two phases."""
+    """Returns the chunked body of the second phase."""
     return f"X-Document: put commit\r\n\r\nput_commit_confirmation\r\n--{boundary}--".encode("latin-1")
 
 
@@ -170,7 +116,7 @@ class FooterChecksumMismatch(Exception):
 
 
 class FramedBody:
-    """Reads a body with footers. Call readinto() until it returns 0, then footers(), then finish()."""
+    """Reads a body with footers. Call readinto() until it returns 0, then footers(), then await_commit()."""
 
     def __init__(self, source: FramedBodySource, framing: Framing) -> None:
         """If the framing has the object's length, the data is not searched for the boundary."""
@@ -272,13 +218,13 @@ class FramedBody:
             raise FooterChecksumMismatch
         return _headers_of(document)
 
-    def await_commit(self, headers: Iterable[tuple[str, str]]) -> None:
-        """Acknowledges the body and footers, and waits for the sender's commit in a second chunked body.
+    def await_commit(self) -> None:
+        """Acknowledges the body and footers, and waits for the second phase.
 
-        `headers` are added to the 100 Continue. Raises ClientDisconnected if the commit does not arrive.
+        Raises ClientDisconnected if that does not arrive.
         """
         self.finish()
-        self._source.begin_next_sequence([*UploadCapabilities(commit=True, footers=True).headers(), *headers])
+        self._source.begin_next_sequence([])
         self._is_source_done = False
         self._buffer.clear()
         try:
@@ -287,9 +233,10 @@ class FramedBody:
             raise ClientDisconnected from None
         if head.get("x-document") != "put commit":
             raise BadFooters("the second phase is not a put commit")
+        self.finish()
 
     def finish(self) -> None:
-        """Reads the rest of the request, so that the connection can be reused."""
+        """Reads the rest of the current phase."""
         while self._fill():
             if len(self._buffer) > MAX_FOOTER_BYTES:
                 raise BadFooters("too much data follows the footers")

@@ -1,4 +1,4 @@
-"""An extension of the PUT with footers (object_put.py), with which the object bypasses the socket on one machine.
+"""The form of a framed body (object_put.py) in which the object bypasses the socket on one machine.
 
     < 100 Continue
     < X-Objstore-Shared-Memory: <address>         a file in memory that has room for two blocks

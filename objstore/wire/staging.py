@@ -1,11 +1,11 @@
 """Staged bodies, with which a PUT of any size is one small message (doc/decisions/0040-write-batches.md).
 
 A large body travels ahead of its write, on a connection of its own, so TCP controls its flow and it delays no other
-write. STAGE has the framing of a PUT with two phases (object_put.py), and its boundary is the body's token:
+write. STAGE has a framed body and two phases (object_put.py), and its boundary is the body's token:
 
     > STAGE /device/partition/account/container/object
-    < 100 Continue                 or 507; any other status means that the sender must use a PUT with footers
-    > the body, and footers with its ETag and CRC32C
+    < 100 Continue                 or 507
+    > the body, and a footer with its CRC32C
     < 100 Continue                 the body is on the drive, but it is no object
       …                            the writes that name it
     > the second phase
@@ -16,13 +16,11 @@ Several attempts can name one body, each with its own timestamp and headers.
 
     X-Backend-Objstore-Staged: <token> <size> <CRC32C>
 
-STAGE has X-Timestamp only if that of the write is fixed. A server that has a later one then responds with 409.
-
 A proxy on the server's machine may send a record instead of STAGE, in the lane of the write. It names a range of a file
 in the proxy's memory (runtime/shared_memory/memory_file.py). Its confirmation, or the end of its channel, releases it.
 
     fields  {"stage": [/partition/account/container/object, <token> <size> <CRC32C>, address of the file, offset]}
-    result  201; DECLINED if the server cannot read the file or does not know the record
+    result  201; DECLINED if the server cannot read the file
 """
 
 import re

@@ -13,10 +13,6 @@ among them (proxy/write/update_targets.py).
 
     X-Container-Root-Db-State          the container's sharding state, as the proxy has cached it
     X-Backend-Quoted-Container-Path    account/container of the shard that gets the row instead, percent-encoded
-    X-Backend-Container-Path           the same without encoding, from older proxies
-
-    X-Objstore-Container-…, X-Objstore-Delete-At-…    in the footers of a PUT: the targets of a server that failed in
-                                                      the middle of the body
 
     X-Objstore-Listed: 0,2   in the response: the container replicas that have stored the row, by their position in
                              X-Container-Host, or "-" for none. Without the header, all have. A write that is repeated
@@ -35,15 +31,13 @@ from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import title
-from objstore.core.names import quoted, text_of
+from objstore.core.names import quoted
 from objstore.wire.header_values import Header
 
 CONTAINER, QUEUE, ACCOUNT = "x-container", "x-delete-at", "x-account"
 SHARDING_STATE = "x-container-root-db-state"
 SHARD = "x-backend-quoted-container-path"
 QUEUE_CONTAINER = "x-delete-at-container"
-FOOTERS = {CONTAINER: "x-objstore-container", QUEUE: "x-objstore-delete-at"}
-"""The footer names of each kind of target."""
 LISTED = "x-objstore-listed"
 AGAIN = "x-backend-objstore-again"
 ROW_TIMEOUT = "x-backend-objstore-row-timeout"
@@ -89,7 +83,7 @@ def targets_of(nodes: Iterable[TargetReplica], partition: int, *, use_replicatio
 
 
 def encode(kind: str, targets: Sequence[UpdateTarget]) -> list[tuple[str, str]]:
-    """Returns the headers for targets of one partition. kind is CONTAINER, QUEUE, ACCOUNT or a value of FOOTERS."""
+    """Returns the headers for targets of one partition. kind is CONTAINER, QUEUE or ACCOUNT."""
     if not targets:
         return []
     return [
@@ -135,14 +129,7 @@ def row_timeout_s(header: Header) -> float:
 
 def shard_path(header: Header) -> str | None:
     """Returns the shard that gets the row, as account/container, or None if the container itself gets it."""
-    quoted_path = header(SHARD)
-    if quoted_path is not None:
-        path = unquote(quoted_path)
-    else:
-        raw = header("x-backend-container-path")
-        if raw is None:
-            return None
-        path = text_of(raw)
+    path = unquote(header(SHARD) or "")
     return path if path.count("/") >= 1 and all(path.split("/", 1)) else None
 
 

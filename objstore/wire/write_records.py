@@ -49,7 +49,7 @@ from objstore.wire.container_update import (
 )
 from objstore.wire.entries import KEYED
 from objstore.wire.fragments import NO_COMMIT
-from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
+from objstore.wire.object_change import CLEANS_QUEUE
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.object_read import ETAG_IS_AT, OPEN_EXPIRED
 from objstore.wire.request import POLICY_INDEX, USES_RESERVE
@@ -64,7 +64,7 @@ _ORDERS = {order.value: order for order in WriteOrder}
 _LEFT_OUT = frozenset({
     "host", "user-agent", "x-trans-id", "x-timestamp", "content-length", "transfer-encoding", POLICY_INDEX,
     SHARDING_STATE, SHARD, "x-backend-allow-reserved-names", "x-backend-use-replication-network", USES_RESERVE,
-    NEXT_PART_POWER, OPEN_EXPIRED, ETAG_IS_AT, *[order.value.lower() for order in WriteOrder],
+    OPEN_EXPIRED, ETAG_IS_AT, *[order.value.lower() for order in WriteOrder],
 })  # fmt: skip
 """The headers that a record expresses in its fields, or that it does not need. A drive that has reached its reserve
 declines the record, and gets the whole request. So does one whose object has an expiry time."""

@@ -19,7 +19,7 @@ from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSende
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.storage.packing import PackedObjects, packing
+from objstore.storage.packing import PackedObjects
 from objstore.wire.consistency import backfill
 from objstore.wire.part_power import stated_power
 from objstore.wire.replication import summaries
@@ -85,9 +85,7 @@ class BackfillHandler:
     ) -> set[int]:
         """Returns the partitions whose digests match, and those that a bulk push has completed."""
         context, engine = self._context, self._context.engines[policy_index]
-        packed = packing(engine.packed(device, policy_index))
-        if packed is None:
-            return set()
+        packed = engine.packed(device, policy_index)
         own = partial(summarise_packed, engine, context.clock, device, policy_index)
         found = compare(
             lambda some: context.threads.read(device, own, some),

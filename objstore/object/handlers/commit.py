@@ -1,10 +1,9 @@
 """COMMIT, ABORT and DISCARD, which settle a prepared version of an erasure-coded object (wire/fragments.py).
 
-The second phase of a PUT is the same commit. The rows of a version are sent only after it, because a version that is
-merely prepared may never become the object.
+The rows of a version are sent only after its commit, because a version that is merely prepared may never become the
+object.
 """
 
-from collections.abc import Mapping
 from functools import partial
 
 from objstore.core.errors import BadRequest, Damaged
@@ -17,7 +16,6 @@ from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.expiry import ExpiryUpdates
 from objstore.object.updates.container_updates import (
-    NO_FOOTERS,
     NO_MORE_HEADERS,
     MoreHeaders,
     RowUpdate,
@@ -26,7 +24,7 @@ from objstore.object.updates.container_updates import (
 )
 from objstore.object.updates.stored_row import row_of
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import Absent, StoredObject
+from objstore.storage.engine import Absent
 from objstore.storage.fragments import files_of, is_committed
 from objstore.wire.fragments import ABORT, COMMIT, FORCED, KEEP_ROW, WRITE_ID, CommitResult, commit_token
 from objstore.wire.update_targets import AGAIN
@@ -54,7 +52,7 @@ class VersionCommits:
             )
         timestamp, engine = request.timestamp(), context.engine(address)
         if request.method == COMMIT:
-            return self.commit(request, path, address, timestamp)
+            return self._commit(request, path, address, timestamp)
         sync_headers = context.sync_headers(address)
         settle = engine.abort_version if request.method == ABORT else engine.discard_version
         lost = context.threads.read_short(address.device, context.lost_state, address)
@@ -63,21 +61,10 @@ class VersionCommits:
             return Response(HTTPStatus.NO_CONTENT, sync_headers | context.fragment_state(address))
         return plain(HTTPStatus.CONFLICT, "The version is committed", headers=context.fragment_state(address))
 
-    def commit(
-        self,
-        request: Request,
-        path: BackendPath,
-        address: ObjectAddress,
-        timestamp: Timestamp,
-        footers: Mapping[str, str] = NO_FOOTERS,
-        found: tuple[dict[str, str], StoredObject | Absent] | None = None,
-    ) -> Response:
-        """Commits a version, and sends the rows of the object.
-
-        found: The result of ObjectContext.stat() at the start of the request, if the caller has it.
-        """
+    def _commit(self, request: Request, path: BackendPath, address: ObjectAddress, timestamp: Timestamp) -> Response:
+        """Commits a version, and sends the rows of the object."""
         context, more = self._context, NO_MORE_HEADERS
-        sync_headers, before = found or context.stat(address)
+        sync_headers, before = context.stat(address)
         result = CommitResult.REFUSED
         if not self._is_of_another_write(request, address, timestamp):
             commit = partial(
@@ -94,7 +81,7 @@ class VersionCommits:
                 if result not in _REASONS:
                     old_s = None if isinstance(before, Absent) else before.delete_at_s
                     is_again = is_true(request.header(AGAIN))
-                    more = self.report(request, path, address, old_s, footers, timestamp, is_again=is_again)
+                    more = self.report(request, path, address, old_s, timestamp, is_again=is_again)
         if result is CommitResult.MISSING:
             lost = context.threads.read_short(address.device, context.lost_state, address)
             if lost is not None and files_of(lost, timestamp):
@@ -108,7 +95,6 @@ class VersionCommits:
         path: BackendPath,
         address: ObjectAddress,
         old_delete_at_s: int | None,
-        footers: Mapping[str, str] = NO_FOOTERS,
         timestamp: Timestamp | None = None,
         *,
         is_again: bool = False,
@@ -116,7 +102,7 @@ class VersionCommits:
         """Sends the rows of the committed version or the tombstone.
 
         old_delete_at_s: The expiry time of the version that the request has replaced.
-        timestamp: The request's version, if it is not the one in X-Timestamp. A newer one may have superseded it.
+        timestamp: The version that the request has committed. A newer one may have superseded it.
         """
         _, stored = self._context.stat(address)
         if stored.timestamp is None:
@@ -125,7 +111,7 @@ class VersionCommits:
         if isinstance(stored, Absent) or stored.data_timestamp > (timestamp or stored.data_timestamp):
             row = row_of(path, address.policy_index, stored)
         else:
-            row = row_of(path, address.policy_index, stored, lambda name: footers.get(name, request.header(name)))
+            row = row_of(path, address.policy_index, stored, request.header)
             reports += self._expiries.changed(
                 request,
                 path,
@@ -134,16 +120,15 @@ class VersionCommits:
                 stored.object_size,
                 stored.delete_at_s,
                 old_delete_at_s,
-                footers,
             )
-        reports.append(RowUpdate(row._replace(cause=cause_of(request)), container_replicas(request, path, footers)))
+        reports.append(RowUpdate(row._replace(cause=cause_of(request)), container_replicas(request, path)))
         if is_true(request.header(KEEP_ROW)):
             reports = [RowUpdate(row, replicas._replace(is_broken=True)) for row, replicas in reports]
         return self._context.updates.send(address.device, address.policy_index, reports, is_again=is_again)
 
     def _is_of_another_write(self, request: Request, address: ObjectAddress, timestamp: Timestamp) -> bool:
         identity = request.header(WRITE_ID)
-        if not identity or request.method != COMMIT:
+        if not identity:
             return False
         _, stored = self._context.stat(address, timestamp)
         return not isinstance(stored, Absent) and commit_token(stored.headers) != identity

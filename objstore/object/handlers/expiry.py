@@ -6,13 +6,11 @@ removed only through async_pending, and only by the replicas that the proxy has 
 queue the same removal three times.
 """
 
-from collections.abc import Mapping
-
 from objstore.core.errors import BadRequest
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.request import Request
-from objstore.object.updates.container_updates import NO_FOOTERS, RowUpdate, cause_of, queue_replicas
+from objstore.object.updates.container_updates import RowUpdate, cause_of, queue_replicas
 from objstore.storage.address import ObjectAddress
 from objstore.wire.object_change import cleans_queue, is_replicated
 from objstore.wire.update_targets import QUEUE_CONTAINER
@@ -49,13 +47,11 @@ class ExpiryUpdates:
         size: int,
         new_s: int | None,
         old_s: int | None,
-        footers: Mapping[str, str] = NO_FOOTERS,
     ) -> tuple[RowUpdate, ...]:
         """Updates the queue from `old_s` to `new_s`, and returns the rows to send along with the container's row.
 
         size: The object's size, for statistics.
         new_s, old_s: Expiry times in seconds, or None for no expiry.
-        footers: The request's footers, which may name further servers of the queue.
         """
         if new_s == old_s and new_s is None or is_replicated(request.header):
             return ()
@@ -65,7 +61,7 @@ class ExpiryUpdates:
             row = queue.expiry(new_s, names, size, timestamp, data_timestamp)
             container = request.header(QUEUE_CONTAINER) or row.container
             row = row._replace(container=container, cause=cause_of(request))
-            reports = (RowUpdate(row, queue_replicas(request, row.account, row.container, footers)),)
+            reports = (RowUpdate(row, queue_replicas(request, row.account, row.container)),)
         if old_s is not None and old_s != new_s and cleans_queue(request.header):
             row = queue.removal(old_s, names, timestamp)._replace(cause=cause_of(request))
             self._context.updates.keep(address.device, address.policy_index, row)

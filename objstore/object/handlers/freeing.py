@@ -1,21 +1,11 @@
 """Removes the files of deleted objects shortly after their batch (storage/packed/superseded.py)."""
 
-from typing import Protocol, runtime_checkable
-
 from objstore.core.errors import DomainError
 from objstore.object.context import ObjectContext
 from objstore.runtime import green
 
 DELAY_S = 0.5
 """The rows and the further batches of the same request should not have to compete with the removal."""
-
-
-@runtime_checkable
-class PostponingEngine(Protocol):
-    """An engine whose batches leave the files of deleted objects for later."""
-
-    def remove_postponed(self, device: str, policy_index: int) -> bool:
-        """Removes some of these files, and returns whether there may be more. Raises OSError or DomainError."""
 
 
 class FileFreeing:
@@ -32,13 +22,11 @@ class FileFreeing:
 
     def _free(self, device: str, policy_index: int) -> None:
         context, place = self._context, (device, policy_index)
-        engine = context.engines[policy_index]
-        remove_some = engine.remove_postponed if isinstance(engine, PostponingEngine) else None
         try:
             while self._has_news[place]:
                 green.sleep(DELAY_S)
                 self._has_news[place] = False
-                while remove_some is not None and context.threads.run(device, remove_some, *place):
+                while context.threads.run(device, context.engines[policy_index].remove_postponed, *place):
                     pass
         except (DomainError, OSError) as error:
             context.logger.warning("device=%s: %s; the replicator will free deleted objects", device, error)

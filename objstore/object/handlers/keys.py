@@ -15,7 +15,7 @@ def page_response(context: ObjectContext, whole_key: ObjectAddress, below: str) 
     """Responds with a page of the drive's entries. Raises BadRequest or DeviceUnavailable."""
     null = context.null_address(whole_key)
     try:
-        read = partial(context.key_engine(null).entry_page, below=Timestamp.parse(below))
+        read = partial(context.engine(null).entry_page, below=Timestamp.parse(below))
     except InvalidTimestamp as error:
         raise BadRequest(f"{ENTRIES_BELOW}: {error}") from None
     sync_headers, page = context.threads.read_short(null.device, context.read_vouched, null, read)

@@ -1,7 +1,6 @@
 """The PROMISE handler, which keeps earlier writes from overtaking a conditional write (wire/consistency/promise.py)."""
 
 from collections.abc import Callable
-from typing import cast
 
 from objstore.core.errors import Promised
 from objstore.core.timestamp import Timestamp
@@ -61,9 +60,8 @@ class PromiseHandler:
             primaries = {*devices_in(request.header(TO)), *devices_in(own.get(PRIMARIES))}
             own |= self._withdrawals.withdraw(address, timestamp, primaries).headers()
         else:
-            store = cast(PromiseStore, context.engine(address))  # Only a KeyEngine gets requests for a key.
             own |= context.threads.run_short(
-                address.device, apply_promise, context, store, address, timestamp, request.header
+                address.device, apply_promise, context, context.engine(address), address, timestamp, request.header
             )
             own |= context.sync_headers(address)  # The drive may have turned out to lack records meanwhile.
         return Response(HTTPStatus.NO_CONTENT, own)
@@ -90,7 +88,6 @@ def apply_promise(
     (data, touched), headers = observed_timestamps(header), dict[str, str]()
     if names_whole_key(address):
         null, seen = context.null_address(address), KeyHead.parse(header(KEY_HEAD) or "")
-        context.key_engine(null)
         if prepared := store.promise_key(null, timestamp, seen, touched).prepared:
             headers[PREPARED_ENTRIES] = " ".join(Timestamp(ticks).normal for ticks in prepared)
     else:

@@ -13,7 +13,7 @@ from objstore.object.context import ObjectContext
 from objstore.object.handlers.promise import apply_promise
 from objstore.peers.local.objects import object_headers
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_LENGTH, ETAG, Absent, Batch, PromiseStore, StoredObject
+from objstore.storage.engine import CONTENT_LENGTH, ETAG, Absent, Batch, StoredObject
 from objstore.storage.keys import names_whole_key
 from objstore.wire.consistency.promise import unresolved_headers
 from objstore.wire.consistency.promised_read import READS, STATE, is_promisable
@@ -28,14 +28,13 @@ _Result = tuple[int, dict[str, str]]
 
 
 class PromiseBatch:
-    """Applies records in a thread of the drive. `store` is the batch, or else its engine."""
+    """Applies records in a thread of the drive."""
 
-    __slots__ = ("_context", "_batch", "_store")
+    __slots__ = ("_context", "_batch")
 
-    def __init__(self, context: ObjectContext, batch: Batch, store: PromiseStore) -> None:
+    def __init__(self, context: ObjectContext, batch: Batch) -> None:
         self._context = context
         self._batch = batch
-        self._store = store
 
     def apply(self, promises: list[ReceivedPromise]) -> None:
         for record, parsed, address in promises:
@@ -48,14 +47,14 @@ class PromiseBatch:
 
     def _promise(self, parsed: PromiseRecord, address: ObjectAddress) -> _Result:
         try:
-            headers = apply_promise(self._context, self._store, address, parsed.timestamp, parsed.headers.get)
+            headers = apply_promise(self._context, self._batch, address, parsed.timestamp, parsed.headers.get)
         except Conflict as error:
             return HTTPStatus.CONFLICT, {CHANGED: error.timestamp.internal}
         return HTTPStatus.NO_CONTENT, headers
 
     def _read_and_promise(self, parsed: PromiseRecord, address: ObjectAddress) -> _Result:
         # Read the promises first. A write is committed before its promise is removed, so at least one of them is seen.
-        unresolved = unresolved_headers(self._store.unresolved_promises(address))
+        unresolved = unresolved_headers(self._batch.unresolved_promises(address))
         state = self._key_state(address) if names_whole_key(address) else _state_of(self._batch.stat(address))
         markers = self._context.markers(address.device, address.policy_index)
         if state is None or markers.with_prefix_of(address.hash_hex):
@@ -70,8 +69,7 @@ class PromiseBatch:
 
     def _key_state(self, whole_key: ObjectAddress) -> dict[str, str] | None:
         null = self._context.null_address(whole_key)
-        self._context.key_engine(null)
-        latest = self._store.latest_entry(null)
+        latest = self._batch.latest_entry(null)
         if latest.head.position:
             state = _state_of(self._batch.stat(latest.address(null)))
             if state is None or not latest.is_described_by(state):

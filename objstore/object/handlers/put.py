@@ -4,8 +4,7 @@
 put_body.py receives the body, and put_fragment.py handles erasure-coded policies.
 
 A POST with a later timestamp than the upload also applies to the new body. That is wrong if the proxy's clock is
-behind. The server therefore sends X-Objstore-Later in the 100 Continue, or in the response if there is no 100 Continue,
-and the proxy gives the upload a new timestamp.
+behind. The server therefore sends X-Objstore-Later in the response, and the proxy gives the upload a new timestamp.
 
 See doc/formats/servers.md. Source: tests/vectors/wire.
 """
@@ -26,7 +25,6 @@ from objstore.object.handlers.expiry import ExpiryUpdates
 from objstore.object.handlers.put_body import (
     PutBody,
     PutParameters,
-    ReceivedBody,
     announced_headers,
     is_unwanted,
     parse_put,
@@ -81,35 +79,30 @@ class PutHandler:
         replaced = self._check_existing(request, upload, stored)
         if isinstance(replaced, Response):
             return replaced
-        body = PutBody(self._context, request, upload, {**replaced.later, **sync_headers})
+        body = PutBody(self._context, request, upload)
         with self._context.change(request, upload.address.device) as change:
             with body.intake:
-                received = body.receive()
-                if isinstance(received, Response):
-                    return received
-                if body.has_second_phase:
-                    body.await_second_phase({})
-                timestamp, headers, footers = received
-                if timestamp is not upload.timestamp:
-                    upload = upload._replace(timestamp=timestamp)
-                replicas = container_replicas(request, upload.path, footers)
+                headers = body.receive()
+                if isinstance(headers, Response):
+                    return headers
+                replicas = container_replicas(request, upload.path)
                 change.begin()
                 with self._context.updates.announced(replicas):
-                    self._store(upload, body, received)
+                    self._store(upload, body, headers)
                 size = body.intake.size
-            more = self._report(request, upload, replaced.delete_at_s, headers, footers, size, replicas)
+            more = self._report(request, upload, replaced.delete_at_s, headers, size, replicas)
         own = {**replaced.report, **sync_headers, **self._context.primaries(upload.address)}
         return plain(HTTPStatus.CREATED, headers={"etag": f'"{headers[ETAG]}"', **replaced.later, **more, **own})
 
-    def _store(self, upload: PutParameters, body: PutBody, received: ReceivedBody) -> None:
+    def _store(self, upload: PutParameters, body: PutBody, headers: dict[str, str]) -> None:
         """Stores the body, unless a copy of the same write has overtaken it."""
         try:
-            body.store(received)
+            body.store(headers)
         except Conflict:
             _, stored = self._context.stat(upload.address)
-            if isinstance(stored, Absent) or not stored.timestamp == stored.data_timestamp == received.timestamp:
+            if isinstance(stored, Absent) or not stored.timestamp == stored.data_timestamp == upload.timestamp:
                 raise
-            if not is_same_write(stored.headers, received.headers):
+            if not is_same_write(stored.headers, headers):
                 raise
 
     def _check_existing(
@@ -144,7 +137,7 @@ class PutHandler:
         """
         upload = upload._replace(delete_at_s=stored.delete_at_s)
         replicas = container_replicas(request, upload.path)
-        return self._report(request, upload, None, stored.headers, {}, stored.size, replicas, is_again=True)
+        return self._report(request, upload, None, stored.headers, stored.size, replicas, is_again=True)
 
     def _report(
         self,
@@ -152,7 +145,6 @@ class PutHandler:
         upload: PutParameters,
         old_delete_at_s: int | None,
         headers: dict[str, str],
-        footers: dict[str, str],
         size: int,
         replicas: UpdateDestinations,
         *,
@@ -161,9 +153,9 @@ class PutHandler:
         """Sends the rows for the expiry queue and the container."""
         path = upload.path
         queued = self._expiries.changed(
-            request, path, upload.address, upload.timestamp, size, upload.delete_at_s, old_delete_at_s, footers
+            request, path, upload.address, upload.timestamp, size, upload.delete_at_s, old_delete_at_s
         )
-        row_values = listing_values(size, headers, lambda name: footers.get(name, request.header(name)))
+        row_values = listing_values(size, headers, request.header)
         device, policy_index = upload.address.device, upload.address.policy_index
         row = ContainerUpdate(
             "PUT", *path.of_object, policy_index, upload.timestamp, *row_values,

@@ -1,7 +1,7 @@
 """The PUT of a fragment, on an erasure-coded policy (wire/fragments.py).
 
-The fragment is prepared first, and committed when the second phase arrives (commit.py). A PUT with one phase stores it
-in its final state. Rows are sent only for a committed version. See doc/formats/fragments.md.
+A proxy only prepares the fragment, and commits it with another request (commit.py). Replication stores it in its final
+state. Rows are sent only for a committed version. See doc/formats/fragments.md.
 """
 
 from collections.abc import Mapping
@@ -18,7 +18,6 @@ from objstore.object.handlers.commit import VersionCommits
 from objstore.object.handlers.put_body import (
     PutBody,
     PutParameters,
-    ReceivedBody,
     announced_headers,
     is_unwanted,
     refuse_conditional,
@@ -58,31 +57,23 @@ class FragmentPut:
         if refusal is not None:
             return refusal
         later = {LATER: versions.latest.internal} if versions.latest > upload.timestamp else {}
-        body = PutBody(context, request, upload, later | versions.headers() | sync_headers)
-        is_committed = not body.has_second_phase and not is_prepare_only(request.header)
+        body = PutBody(context, request, upload)
+        is_committed = not is_prepare_only(request.header)
         with context.change(request, address.device) as change:
             with body.intake:
                 received = body.receive()
                 if isinstance(received, Response):
                     return received
-                fragment = context.fragment(address, received.timestamp, received.headers, is_committed=is_committed)
+                fragment = context.fragment(address, upload.timestamp, received, is_committed=is_committed)
                 if is_committed:
                     change.begin()
                 self._store(request, address, body, received, fragment, versions)
-            headers = {ETAG: f'"{received.headers.get(ETAG, "")}"', **later}
+            headers = {ETAG: f'"{received.get(ETAG, "")}"', **later}
             if not isinstance(stored, Absent):
                 headers |= replacement_headers(stored.headers)
-            if is_committed:
-                if not is_replicated(request.header):
-                    old_s = None if isinstance(stored, Absent) else stored.delete_at_s
-                    headers |= self._commits.report(request, upload.path, address, old_s, received.footers)
-            elif body.has_second_phase and not is_prepare_only(request.header):
-                body.await_second_phase(sync_headers | context.fragment_state(address))
-                response = self._commits.commit(
-                    request, upload.path, address, received.timestamp, received.footers, (sync_headers, stored)
-                )
-                response.headers |= headers
-                return response
+            if is_committed and not is_replicated(request.header):
+                old_s = None if isinstance(stored, Absent) else stored.delete_at_s
+                headers |= self._commits.report(request, upload.path, address, old_s)
         return plain(HTTPStatus.CREATED, headers=headers | sync_headers | context.fragment_state(address))
 
     def _check_existing(
@@ -119,14 +110,14 @@ class FragmentPut:
         request: Request,
         address: ObjectAddress,
         body: PutBody,
-        received: ReceivedBody,
+        received: dict[str, str],
         fragment: Fragment,
         versions: FragmentVersions,
     ) -> None:
         """Stores the fragment, unless it is already there. Raises Conflict if another write has its timestamp."""
         if versions.indexes(fragment.timestamp) and not is_replicated(request.header):
             stored = self._stored_headers(address, fragment.timestamp)
-            if stored is not None and not is_same_write(stored, received.headers):
+            if stored is not None and not is_same_write(stored, received):
                 raise Conflict(address.name, versions.latest)
         try:
             body.store(received, fragment)
@@ -134,7 +125,7 @@ class FragmentPut:
             stored = (
                 None if fragment.is_committed else self._stored_headers(address, fragment.timestamp, fragment.index)
             )
-            if stored is None or not is_same_write(stored, received.headers):
+            if stored is None or not is_same_write(stored, received):
                 raise
 
     def _stored_headers(

@@ -33,7 +33,6 @@ from objstore.wire.entries import ENTRIES_BELOW, KEY_HEAD
 from objstore.wire.fragments import OBJECT_RANGE, VERIFIES_SEALS, preferences_in
 from objstore.wire.object_change import REPLICATION
 from objstore.wire.object_read import VERIFIED, compared_etag, ignores_range, not_found_headers, opens_expired
-from objstore.wire.stubs import OUTDATED_PROXY, is_misread
 
 _OF_REPLICATION = environ_key(REPLICATION)
 _KEY_ATTEMPTS = 3
@@ -64,7 +63,7 @@ class ReadHandler:
         """Works like _read() for the latest entry of a key. It starts again if that changes in between."""
         null = self._context.null_address(whole_key)
         for _ in range(_KEY_ATTEMPTS):
-            before, latest = self._context.read_vouched(null, self._context.key_engine(null).latest_entry)
+            before, latest = self._context.read_vouched(null, self._context.engine(null).latest_entry)
             if not latest.head.position:
                 return before, not_found(Absent(latest.last_removal, None), {KEY_HEAD: latest.head.dump()})
             after, response = self._read(request, latest.address(null))
@@ -117,10 +116,6 @@ class ReadHandler:
     def _respond(self, request: Request, stored: StoredObject) -> Response:
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
             return not_found(stored)
-        if is_misread(request.header, stored.headers):
-            sender = request.environ.get("REMOTE_ADDR")
-            self._context.logger.warning("proxy=%s: it does not know storage classes; replace or remove it", sender)
-            return plain(HTTPStatus.FORBIDDEN, OUTDATED_PROXY)  # After a 5xx, it would stop using this drive.
         headers = object_headers(stored)
         etag = compared_etag(request.header, stored.headers, stored.etag)
         modified_s = stored.timestamp.ceil_seconds

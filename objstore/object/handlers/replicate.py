@@ -12,7 +12,7 @@ from objstore.core.errors import PowerMismatch
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import HTML, Response
+from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.fragment_survey import is_survey, respond_to_survey
 from objstore.replication import in_sync_cache
@@ -66,26 +66,23 @@ class ReplicateHandler:
             return in_sync_cache.respond(request, partial(self._stamps, path.device, policy_index))
         if summaries.is_request(request.header) or summaries.is_packed_request(request.header):
             return self._summaries(request, path.device, policy_index)
-        headers = {"content-type": HTML}
-        value: dict[str, str] | None
-        if path.account is None:
-            if change_tokens.is_token_requested(request.header) and is_partition(path.partition):
-                # Read the token first, so that the next token check reveals any change made during this request.
-                (stamp,) = self._stamps(path.device, policy_index, (int(path.partition),))
-                headers[change_tokens.CHANGE_TOKEN] = stamp.hex()
-            value = threads.read(
-                path.device, partial(engine.hashes, relist=True), path.device, policy_index, path.partition
-            )
-            if not value and is_partition(path.partition) and policy_index not in self._context.schemes:
-                # The caller will push what is missing, and rsync does not create the partition's parent directories.
-                # Fragments never travel by rsync.
-                self._write(path.device, engine.partition(path.device, policy_index, path.partition).prepare_for_rsync)
-        else:
+        if path.account is not None:
             suffixes = replicate_objects.suffixes_in(path.account)
             self._write(path.device, partial(engine.invalidate, path.device, policy_index, path.partition, suffixes))
-            value = None
-        body = replicate_objects.encode(value, is_erasure_coded=policy_index in self._context.schemes)
-        return Response(HTTPStatus.OK, headers, body)
+            return Response(HTTPStatus.OK, {})
+        headers = {"content-type": "application/json"}
+        if change_tokens.is_token_requested(request.header) and is_partition(path.partition):
+            # Read the token first, so that the next token check reveals any change made during this request.
+            (stamp,) = self._stamps(path.device, policy_index, (int(path.partition),))
+            headers[change_tokens.CHANGE_TOKEN] = stamp.hex()
+        found = threads.read(
+            path.device, partial(engine.hashes, relist=True), path.device, policy_index, path.partition
+        )
+        if not found and is_partition(path.partition) and policy_index not in self._context.schemes:
+            # The caller will push what is missing, and rsync does not create the partition's parent directories.
+            # Fragments never travel by rsync.
+            self._write(path.device, engine.partition(path.device, policy_index, path.partition).prepare_for_rsync)
+        return Response(HTTPStatus.OK, headers, replicate_objects.encode(found))
 
     def _write(self, device: str, write: Callable[[], object]) -> None:
         """Raises DeviceUnavailable as soon as the drive is out of service, even if the write has started."""

@@ -39,7 +39,7 @@ from objstore.storage.engine import StoredPartition
 from objstore.storage.resolve import NOTHING, LiveSet
 from objstore.wire.fragments import SSYNC_INDEX, parse_index
 from objstore.wire.replication import records, ssync
-from objstore.wire.replication.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
+from objstore.wire.replication.ssync import BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
 
 OFFERS_PER_BATCH = 500
 """The number of objects that are looked up in one call to a native thread."""
@@ -93,14 +93,14 @@ class SsyncHandler:
     """The handler of SSYNC.
 
     verbs: The handlers of PUT, POST and DELETE.
-    receiver: Stores records. Without one, the server does not offer them.
+    receiver: Stores records.
     pace: None if sessions never pause for clients.
     """
 
     context: ObjectContext
     slots: ReplicationSlots
     verbs: Mapping[str, Handler]
-    receiver: RecordReceiver | None
+    receiver: RecordReceiver
     pace: ReceivingPace | None
     _sessions: int = field(default=0, init=False)
 
@@ -112,13 +112,10 @@ class SsyncHandler:
         if self._sessions >= self.context.settings.replication_concurrency and not purpose.is_urgent:
             return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many concurrent SSYNC sessions")
         has_records = is_true(request.header(records.HEADER)) and not any(purpose)
-        has_records = has_records and self.receiver is not None and self.receiver.accepts(path.device, policy_index)
         index = request.header(SSYNC_INDEX)
-        # Swift's senders write "None" for a session that has only tombstones.
-        fragment_index = None if index in (None, "", "None") else parse_index(SSYNC_INDEX, index)
+        fragment_index = None if index is None else parse_index(SSYNC_INDEX, index)
         session = _Session(path.device, path.partition, policy_index, purpose, has_records, fragment_index)
-        headers = {"content-type": HTML, TAKES_NO_COMMIT: "True", **({records.HEADER: "yes"} if has_records else {})}
-        return Response(HTTPStatus.OK, headers, self._stream(session, request.body))
+        return Response(HTTPStatus.OK, {"content-type": HTML}, self._stream(session, request.body))
 
     def _stream(self, session: _Session, body: RequestBody) -> Iterator[bytes]:
         """Yields the response, and ends it with an error as soon as the drive is out of service.
@@ -162,7 +159,7 @@ class SsyncHandler:
                 elif not session.purpose.is_urgent:
                     self._lock(session, stack, self.context.settings.replication_lock_timeout)
                 wanted = (self._missing_records if session.has_records else self._missing)(session, body)
-                yield ssync.encode(ssync.MISSING_START, *(wanted or [""]), ssync.MISSING_END)
+                yield ssync.encode(ssync.MISSING_START, *wanted, ssync.MISSING_END)
                 self._updates(session, body)
             except ClientDisconnected, ClientTooSlow:
                 raise
@@ -257,7 +254,7 @@ class SsyncHandler:
             while (line := read_line(body)) != ssync.UPDATES_END:
                 if session.is_switch(line):
                     session = session.switched(line)
-                elif self.receiver is not None and session.has_records and line.startswith(records.RECORDS):
+                elif session.has_records and line.startswith(records.RECORDS):
                     writes.finish()
                     for problem in _store_frame(self.receiver, session, line, body):
                         self._count(session, outcome, problem)

@@ -27,7 +27,6 @@ from objstore.storage.engine import (
     Batch,
     StoredObject,
 )
-from objstore.storage.packing import packing
 from objstore.wire.fragments import HAS_MARKER, OBJECT_ETAG, CommitResult, Fragment, is_prepare_only
 from objstore.wire.replication.records import ReplicatedRecord, parse_frame
 
@@ -76,10 +75,6 @@ class RecordReceiver:
     context: ObjectContext
     late: LateWrites
     aborted: AbortedWrites
-
-    def accepts(self, device: str, policy_index: int) -> bool:
-        """Returns whether the drive packs. Otherwise a frame would need hundreds of syncs. Raises DeviceUnavailable."""
-        return packing(self.context.engines[policy_index].packed(device, policy_index)) is not None
 
     def store(self, device: str, policy_index: int, frame: bytes) -> list[str | None]:
         """Returns the error of each record, or None if it is durable or was not needed.

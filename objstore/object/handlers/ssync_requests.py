@@ -104,10 +104,10 @@ class LimitedBody:
         raise AssertionError("objects have no lines")
 
     def continue_with(self, headers: list[tuple[str, str]]) -> None:
-        raise BadRequest("SSYNC does not support footers")
+        raise BadRequest("a subrequest of SSYNC has no interim responses")
 
     def begin_next_sequence(self, headers: list[tuple[str, str]]) -> None:
-        raise BadRequest("SSYNC does not support footers")
+        raise BadRequest("a subrequest of SSYNC has no interim responses")
 
 
 def is_metadata(name: str) -> bool:

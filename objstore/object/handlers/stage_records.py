@@ -15,7 +15,7 @@ from objstore.object.context import ObjectContext
 from objstore.runtime import green
 from objstore.runtime.shared_memory.memory_file import read_memory_file
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import StagingEngine
+from objstore.storage.engine import Engine
 from objstore.wire.staging import METHOD, StageRecord
 from objstore.wire.write_batches import DECLINED
 
@@ -53,7 +53,7 @@ class StageRecords:
             (device, policy, _), parsed = lane.split("/"), StageRecord.parse(record.fields)
             path = backend_path(f"/{device}{parsed.path}", 5, 5)
             address = context.address_for_change(path, context.policy_of(policy))
-            engine = context.staging_engines[address.policy_index]
+            engine = context.engine(address)
         except DomainError, KeyError, TypeError, ValueError:
             return
         record.method, removal = METHOD, ExitStack()
@@ -87,7 +87,7 @@ def _is_released(record: ReceivedRecord) -> bool:
     return record.is_confirmed or record.channel.is_closed or green.monotonic() - record.received_s > HOLD_S
 
 
-def _write(engine: StagingEngine, address: ObjectAddress, parsed: StageRecord, removal: ExitStack) -> int:
+def _write(engine: Engine, address: ObjectAddress, parsed: StageRecord, removal: ExitStack) -> int:
     """Runs in a thread of the drive, and returns the status. With 201, it leaves the staged body to `removal`."""
     staged = parsed.body
     memory = read_memory_file(parsed.memory, parsed.offset, staged.size)

@@ -15,7 +15,7 @@ wait for.
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import NamedTuple, cast
+from typing import NamedTuple
 
 from objstore.core.errors import DomainError, DriveFull
 from objstore.core.names import BackendPath
@@ -31,8 +31,8 @@ from objstore.object.updates.held_rows import HeldRow, HeldRows
 from objstore.object.updates.stored_row import row_of
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.green import Task, spawn
-from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_TYPE, ETAG, Absent, Batch, PromiseStore, StoredObject
+from objstore.storage.address import KeyedAddress, ObjectAddress
+from objstore.storage.engine import CONTENT_TYPE, ETAG, Absent, Batch, StoredObject
 from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import PROMISE, WriteOrder
 from objstore.wire.consistency.times import STALE_HEADERS
@@ -156,7 +156,7 @@ class RecordCommits:
             parsed = ObjectRecord.parse(device, record.fields)
             address = self._context.address_for_change(parsed.path, policy_index)
             if KEYED in parsed.headers:
-                address = self._context.keyed(address)
+                address = KeyedAddress(*address)
             crc = crc32c(record.body) if (staged := _staged_of(parsed)) is None else staged.crc
             if NO_COMMIT in parsed.headers:
                 if not is_erasure_coded or parsed.crc is None or not is_prepare_only(parsed.headers.get):
@@ -171,7 +171,7 @@ class RecordCommits:
             record.method = "DELETE"
         elif parsed.crc != crc or not parsed.headers.get(CONTENT_TYPE):
             return None
-        elif not parsed.headers.get(ETAG) and (not is_erasure_coded or self._context.needs_archive_etag(policy_index)):
+        elif not parsed.headers.get(ETAG) and not is_erasure_coded:
             return None
         return record, parsed, address
 
@@ -240,8 +240,7 @@ class RecordCommits:
             if posts is not None:
                 posts.apply(batch, lambda address: state is not None and not state.covers(address.hash_hex))
             if promises:
-                store = cast(PromiseStore, engine if isinstance(batch, SeparateWrites) else batch)
-                PromiseBatch(context, batch, store).apply(promises)
+                PromiseBatch(context, batch).apply(promises)
         for record, _, address in promises:
             # The drive may also have turned out to lack records meanwhile.
             if (state is not None and not state.covers(address.hash_hex)) or not votes.covers(device, address.hash_hex):

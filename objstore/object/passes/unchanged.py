@@ -153,10 +153,8 @@ class UnchangedPartitions:
         for partition in partitions:
             scrubbed_ns.setdefault(partition, now_ns)
         packed = engine.packed(device, policy_index)
-        listed = None if packed is None else set(packed.partitions_with_files())
-        with_files = partitions if listed is None else [each for each in partitions if str(each) in listed]
+        listed = set(packed.partitions_with_files())
+        with_files = [each for each in partitions if str(each) in listed]
         found = dict(self._scrubber.walk(place, with_files, look, is_written=is_written))
-        if packed is not None:
-            expired = self._scrubber.rotate(f"{place}: packed", partitions, lambda each, _: packed.scrub(str(each)))
-            found = dict(expired) | found
-        return found
+        expired = self._scrubber.rotate(f"{place}: packed", partitions, lambda each, _: packed.scrub(str(each)))
+        return dict(expired) | found

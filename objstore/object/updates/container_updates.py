@@ -21,7 +21,6 @@ from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.outbox.store import Outbox
 from objstore.wire import update_targets
 from objstore.wire.container_update import ContainerUpdate, OriginatingRequest
-from objstore.wire.header_values import Header
 from objstore.wire.request import USES_RESERVE
 from objstore.wire.update_targets import SHARDING_STATE, UpdateTarget
 
@@ -56,10 +55,9 @@ class RowUpdate(NamedTuple):
 
 
 NO_DESTINATIONS = UpdateDestinations(())
-NO_FOOTERS: Mapping[str, str] = frozendict()
 MoreHeaders = Mapping[str, str]
 """The headers that a response carries in addition to the result of the write."""
-NO_MORE_HEADERS: MoreHeaders = NO_FOOTERS
+NO_MORE_HEADERS: MoreHeaders = frozendict()
 
 
 class ContainerUpdates:
@@ -131,39 +129,28 @@ def cause_of(request: Request) -> OriginatingRequest:
     return OriginatingRequest(request.header("x-trans-id") or "-", referer, request.header(USES_RESERVE) is not None)
 
 
-def container_replicas(
-    request: Request, path: BackendPath, footers: Mapping[str, str] = NO_FOOTERS
-) -> UpdateDestinations:
-    """Returns the container replicas that the request's headers and footers name. There may be none."""
+def container_replicas(request: Request, path: BackendPath) -> UpdateDestinations:
+    """Returns the container replicas that the request's headers name. There may be none."""
     shard = update_targets.shard_path(request.header)
     database = shard or f"{path.account}/{path.container}"
-    targets, is_broken = _located(update_targets.CONTAINER, request, database, footers)
+    targets, is_broken = _located(update_targets.CONTAINER, request, database)
     if request.header(update_targets.ROW_TIMEOUT) is not None:
         timeout_s = update_targets.row_timeout_s(request.header)
         targets = tuple(target._replace(timeout_s=timeout_s) for target in targets)
     return UpdateDestinations(targets, is_broken, request.header(SHARDING_STATE), shard)
 
 
-def queue_replicas(request: Request, account: str, container: str, footers: Mapping[str, str]) -> UpdateDestinations:
+def queue_replicas(request: Request, account: str, container: str) -> UpdateDestinations:
     """Like container_replicas(), for a container of the expiry queue."""
-    return UpdateDestinations(*_located(update_targets.QUEUE, request, f"{account}/{container}", footers))
+    return UpdateDestinations(*_located(update_targets.QUEUE, request, f"{account}/{container}"))
 
 
-def _located(
-    kind: str, request: Request, database: str, footers: Mapping[str, str]
-) -> tuple[tuple[ContainerReplica, ...], bool]:
-    """Returns the named replicas, and whether any of the headers was invalid. `database` is account/container."""
-    sources: list[tuple[str, Header]] = [(kind, request.header)]
-    if footers:
-        sources.append((update_targets.FOOTERS[kind], footers.get))
-    targets: tuple[UpdateTarget, ...] = ()
-    is_broken = False
-    for name, header in sources:
-        try:
-            targets += update_targets.decode(name, header)
-        except BadRequest:
-            is_broken = True
-    return _of_database(targets, database), is_broken
+def _located(kind: str, request: Request, database: str) -> tuple[tuple[ContainerReplica, ...], bool]:
+    """Returns the named replicas, and whether the headers were invalid. `database` is account/container."""
+    try:
+        return _of_database(update_targets.decode(kind, request.header), database), False
+    except BadRequest:
+        return (), True
 
 
 @lru_cache(maxsize=1024)

@@ -1,9 +1,9 @@
-"""Delivers rows to container servers, in batches if the peer supports that.
+"""Delivers rows to container servers, in batches.
 
 Only one request at a time is in flight to a given container replica. Rows that arrive meanwhile, and announced rows
 that arrive within a short time (object/updates/expected_rows.py), are sent together in the next request, as an UPDATE.
-A busy container thus costs the peer one request and one commit for many rows. A peer that does not support UPDATE
-receives individual requests. A single row is sent without delay.
+A busy container thus costs the peer one request and one commit for many rows. The rows of an UPDATE that it refuses
+are sent individually. A single row is sent without delay.
 
 Each row has the same timeout, counted from its submission. A peer that times out is skipped until it responds again
 (peers/unresponsive.py). Its rows fail immediately, and the caller stores them for the updater. The exception is a
@@ -24,7 +24,6 @@ from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus, is_success
 from objstore.object.updates.expected_rows import ExpectedRows, RowAnnouncement
 from objstore.object.updates.wait_queue import WaitQueue, WaitTicket
-from objstore.peers.container_rows import RETRY_UPDATE_S, UPDATE_NOT_UNDERSTOOD
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime.clock import Clock
 from objstore.runtime.green import spawn
@@ -129,8 +128,6 @@ class RowDelivery:
         self._arrivals: ExpectedRows[ContainerReplica] = ExpectedRows(gather_s)
         self._unresponsive = unresponsive
         self._waiting: dict[ContainerReplica, list[_Waiting]] = {}
-        self._refused_until: dict[tuple[str, int], float] = {}
-        self._supports_update: set[tuple[str, int]] = set()
 
     def announced(self, targets: Iterable[ContainerReplica]) -> RowAnnouncement[ContainerReplica]:
         """Returns a context manager that announces a row for these targets. Call deliver() right after the block."""
@@ -149,7 +146,7 @@ class RowDelivery:
         if self._unresponsive.is_unresponsive(address):
             return False
         deadline = now + self._timeout_s
-        if alone or self._refused_until.get(address, 0.0) > now:
+        if alone:
             return self._send_alone(target, row, deadline)
         queue = self._waiting.get(target)
         if queue is not None:
@@ -206,16 +203,12 @@ class RowDelivery:
     def _send_rows(self, target: ContainerReplica, rows: list[ContainerUpdate], deadline: float) -> list[bool]:
         if len(rows) == 1:
             return [self._send_alone(target, rows[0], deadline)]
-        address = (target.host, target.port)
         headers, body = update_request(rows)
         status = self._exchange(target, "UPDATE", target.path, headers, body, deadline)
         if status == HTTPStatus.ACCEPTED:
-            self._supports_update.add(address)
             return [True] * len(rows)
         if status is None:
             return [False] * len(rows)
-        if status in UPDATE_NOT_UNDERSTOOD and address not in self._supports_update:
-            self._refused_until[address] = self._clock.monotonic() + RETRY_UPDATE_S
         tasks = [spawn(self._send_alone, target, row, deadline) for row in rows]
         return [bool(task.join()) for task in tasks]
 

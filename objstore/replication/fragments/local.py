@@ -9,11 +9,11 @@ from objstore.replication.objects.digest_exchange import TIME_BUDGET_S
 from objstore.runtime.checksum import parse_crc
 from objstore.runtime.clock import Clock
 from objstore.storage.engine import CRC_HEADER, Engine, StoredPartition
-from objstore.storage.packing import packing, records_of
+from objstore.storage.packing import PackedObjects, records_of
 from objstore.storage.replicas import DamagedObject, ObjectReplica
 from objstore.storage.resolve import LiveSet, resolve, versions_of
 from objstore.wire.fragments import split_digest
-from objstore.wire.replication.fragments import RECORD_BODY_BYTES, RECORDS_BYTES, FragmentSummary, Holding, digest_of
+from objstore.wire.replication.fragments import RECORD_BODY_BYTES, RECORDS_BYTES, FragmentSummary, Holding
 from objstore.wire.replication.records import ReplicatedRecord
 
 
@@ -37,7 +37,7 @@ class LocalFragments:
         until_s = clock.monotonic() + TIME_BUDGET_S
         tokens = self.engine.change_tokens(self.device, self.policy_index, list(indexes), clock.now().seconds)
         try:
-            for partition, token, digest in zip(indexes, tokens, self._digests(indexes), strict=True):
+            for partition, token, digest in zip(indexes, tokens, self._packed.digests(indexes), strict=True):
                 found[partition] = FragmentSummary(token, digest)
                 if clock.monotonic() > until_s:
                     break
@@ -55,10 +55,7 @@ class LocalFragments:
 
     def irregular_since(self, partition: int, index: int, since_ns: int) -> Iterator[str]:
         """Yields the hashes of the changed objects that may be anything but a committed fragment with this index."""
-        packed = self.engine.packed(self.device, self.policy_index)
-        if packed is None:
-            return self.partition(partition).changed_since(since_ns)
-        return packed.irregular_since(str(partition), index, since_ns)
+        return self._packed.irregular_since(str(partition), index, since_ns)
 
     def has_only(self, partition: int, index: int) -> bool:
         """Returns whether all fragments of a partition have this index, which its digest may not show."""
@@ -85,27 +82,22 @@ class LocalFragments:
 
     def in_storage_order(self, partitions: Mapping[str, int]) -> list[str]:
         """Returns the hashes of those objects that have records, in the order of the log."""
-        packed, pairs = (
-            self.engine.packed(self.device, self.policy_index),
-            zip(map(str, partitions.values()), partitions, strict=True),
-        )
-        return [] if packed is None else [hash_hex for _, hash_hex in packed.in_storage_order(pairs)]
+        pairs = zip(map(str, partitions.values()), partitions, strict=True)
+        return [hash_hex for _, hash_hex in self._packed.in_storage_order(pairs)]
+
+    @property
+    def _packed(self) -> PackedObjects:
+        return self.engine.packed(self.device, self.policy_index)
 
     def _read_records(self, partitions: Mapping[str, int]) -> Iterator[tuple[str, list[ReplicatedRecord]]]:
-        left = dict(partitions)
-        if (packed := self.engine.packed(self.device, self.policy_index)) is not None:
-            ordered = packed.in_storage_order((str(partition), each) for each, partition in partitions.items())
-            for (_, hash_hex), some in zip(ordered, packed.read(ordered), strict=True):
-                if some:
-                    del left[hash_hex]
-                    yield hash_hex, some
+        left, packed = dict(partitions), self._packed
+        ordered = packed.in_storage_order((str(partition), each) for each, partition in partitions.items())
+        for (_, hash_hex), some in zip(ordered, packed.read(ordered), strict=True):
+            if some:
+                del left[hash_hex]
+                yield hash_hex, some
         for hash_hex, partition in left.items():
             yield hash_hex, _records(self.partition(partition), partition, hash_hex)
-
-    def _digests(self, indexes: Mapping[int, int]) -> Iterator[bytes]:
-        if (packed := packing(self.engine.packed(self.device, self.policy_index))) is not None:
-            return packed.digests(indexes)
-        return (digest_of(self.hashes(partition), index) for partition, index in indexes.items())
 
 
 def holding_of(live: LiveSet) -> Holding:

@@ -38,7 +38,7 @@ def is_regular(holding: Holding, index: int) -> bool:
 class ObjectState:
     """What the members that have responded have of one object.
 
-    held: The holdings, by drive ID. A member without an entry has not told what it has, as Swift's servers do not.
+    held: The holdings, by drive ID.
     """
 
     hash_hex: str
@@ -68,8 +68,8 @@ class ObjectState:
         return {index for each in self.held.values() for index in each.versions.indexes(timestamp)}
 
     def holders(self, timestamp: Timestamp) -> list[ReplicaLocation]:
-        """Returns the members that may have a fragment of a version."""
-        return [each for each in self.members if each.id not in self.held or self.of(each).versions.indexes(timestamp)]
+        """Returns the members that have a fragment of a version."""
+        return [each for each in self.members if self.of(each).versions.indexes(timestamp)]
 
     def has_own(self, member: ReplicaLocation, timestamp: Timestamp) -> bool:
         """Returns whether a member has the fragment of a version that belongs on it."""
@@ -121,7 +121,7 @@ def repairs(scheme: ErasureScheme, state: ObjectState, own: ReplicaLocation, par
         return []  # A tombstone supersedes a version with the same timestamp.
     indexes, found = local.versions.indexes(newest), []
     existing = state.indexes(newest)
-    may_rebuild = len(existing) + len(state.members) - len(state.held) >= fragment_read_quorum(scheme)
+    may_rebuild = len(existing) >= fragment_read_quorum(scheme)
     for member in state.members:
         index, remote = index_of(member), state.of(member)
         fragment = Fragment(newest, index if index in indexes else indexes[0])
@@ -162,7 +162,7 @@ def quorum_of(scheme: ErasureScheme, slots: ReplicaSlots, state: ObjectState, in
     """Returns the view that a quorum read would have of the object. in_sync: The positions of the in-sync members."""
     quorum = FragmentQuorum(scheme, slots)
     for member in state.members:
-        if member.id in state.held and member.index is not None:
+        if member.index is not None:
             quorum.record(member.index, state.of(member).versions, in_sync)
     return quorum
 

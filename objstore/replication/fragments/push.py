@@ -1,9 +1,9 @@
 """Pushes fragments, commits, tombstones and POSTs to one member of a partition, by SSYNC.
 
 Everything is offered first, so a fragment is read or rebuilt only if the member still lacks it. The offer of a
-committed version commits it on a member that has it prepared. A drive that packs gets small fragments as records
-(wire/replication/records.py), whose sources are read in bulk too. All others, and all that a Swift server gets, are
-ordinary subrequests. A session with records may cover many partitions.
+committed version commits it on a member that has it prepared. Small fragments travel as records
+(wire/replication/records.py), whose sources are read in bulk too. All others are ordinary subrequests. A session with
+records may cover many partitions. One that confirms or is urgent has none.
 """
 
 from collections import Counter, defaultdict
@@ -142,7 +142,8 @@ class FragmentPush:
         """Runs one session, and removes from `waiting` what is done or cannot be sent. Raises _BrokenObject."""
         sender, (partition, index) = self.sender, self._place(next(iter(waiting.values())))
         headers = [of_policy(self.drive.subject.policy_index), (title(SSYNC_INDEX), str(index)), *purpose.headers()]
-        headers += [] if any(purpose) else [records.REQUESTED]
+        has_records = not any(purpose)
+        headers += [records.REQUESTED] if has_records else []
         timeout_s = sender.timeout_s if purpose.is_urgent else sender.confirm_timeout_s
         try:
             session = open_duplex(sender.caller, self.node, ssync.METHOD, f"/{partition}", headers, timeout_s)
@@ -151,13 +152,12 @@ class FragmentPush:
         if isinstance(session, NodeFailure):
             return session
         try:
-            if records.HEADER in session.headers and not is_ready(session):
+            if has_records and not is_ready(session):
                 return NodeFailure(f"{name_of(self.node)}: busy with other transfers", BUSY)
-            has_records = records.HEADER in session.headers
             covered = [each for each in waiting.values() if has_records or self._place(each)[0] == partition]
-            wanted = self._exchange(session, covered, outcome)
+            wanted = self._exchange(session, covered, outcome, has_records)
             session.send(ssync.encode(ssync.UPDATES_START))
-            sent = [] if purpose.is_confirming else self._send(session, wanted, waiting, outcome)
+            sent = [] if purpose.is_confirming else self._send(session, wanted, waiting, outcome, has_records)
             end_updates(session)
         except BadLine as error:
             return NodeFailure.of_lie(self.node, str(error))
@@ -181,16 +181,14 @@ class FragmentPush:
         return delivery.place or (int(self.drive.subject.partition), index_of(self.node))
 
     def _exchange(
-        self, session: DuplexRequest, deliveries: Sequence[Delivery], outcome: PushOutcome
+        self, session: DuplexRequest, deliveries: Sequence[Delivery], outcome: PushOutcome, has_records: bool
     ) -> Mapping[str, WantedParts]:
-        takes_prepared = ssync.TAKES_NO_COMMIT in session.headers
         lines, offers = defaultdict[str, list[tuple[str, str]]](list), {}
         for each in deliveries:
-            if takes_prepared or each.fragment is None or each.fragment.is_committed:
-                partition, index = self._place(each)
-                offers[each.hash_hex] = each.offer(index)
-                lines[str(partition)].append((each.hash_hex, offers[each.hash_hex]))
-        if records.HEADER in session.headers:
+            partition, index = self._place(each)
+            offers[each.hash_hex] = each.offer(index)
+            lines[str(partition)].append((each.hash_hex, offers[each.hash_hex]))
+        if has_records:
             wanted: Mapping[str, WantedParts] = {each.hash_hex: each for each in exchange_record_offers(session, lines)}
         else:
             wanted = exchange_offers(session, list(offers.values()), offers)
@@ -203,11 +201,12 @@ class FragmentPush:
         wanted: Mapping[str, WantedParts],
         waiting: dict[str, Delivery],
         outcome: PushOutcome,
+        has_records: bool,
     ) -> list[str]:
         """Returns the hashes of the objects that were sent."""
         sent: dict[str, None] = {}
         deliveries = [each for each in waiting.values() if each.hash_hex in wanted]
-        for first in range(0, len(deliveries) if records.HEADER in session.headers else 0, RECORDS_MAX):
+        for first in range(0, len(deliveries) if has_records else 0, RECORDS_MAX):
             some = deliveries[first : first + RECORDS_MAX]
             # Large fragments need several rounds, each of which is bounded in size.
             while some and (done := self._send_records(session, self._records(some, wanted), wanted)):
@@ -217,7 +216,7 @@ class FragmentPush:
         try:
             for number, (each, source) in enumerate(others):
                 _open_ahead(others[number : number + 1 + _OPENED_AHEAD])
-                if each.place is not None and records.HEADER in session.headers:
+                if each.place is not None and has_records:
                     session.send(ssync.encode(f"{records.PARTITION}{each.place[0]}"))
                 try:
                     if send_object(session, wanted[each.hash_hex], self.guard(source)):

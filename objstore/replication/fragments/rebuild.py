@@ -190,7 +190,7 @@ class ArchiveRebuild:
     def _open(self, nodes: Sequence[ReplicaLocation]) -> None:
         offset = self._decoder.layout.archive_offset(self._number)
         headers = [preferences_header([Preference(self._local.fragment.timestamp, self._indexes())])]
-        # The server then does not read what is verified here anyway. Earlier releases skip that for any range.
+        # The server then does not read what is verified here anyway.
         headers += [BY_SEALS, ("Range", f"bytes={offset}-")]
         waiting = [self._calls.start_get(node, self._local.subject, headers) for node in nodes]
         deadline_s = green.monotonic() + self._calls.timeout_s

@@ -79,7 +79,7 @@ class Survey:
         unknown = [each for each in others if each.id not in known.equal and each.id not in known.empty]
         for member in unknown:
             where = member, self.local.policy_index, str(self.partition)
-            remote = self._request(member, partial(self.hash_calls.suffix_hashes, *where, is_erasure_coded=True))
+            remote = self._request(member, partial(self.hash_calls.suffix_hashes, *where))
             if remote is not None:
                 self._hashes[member.id], tokens[member.id] = _comparable(remote.by_suffix, member), remote.stamp
         if others and not unknown:
@@ -126,7 +126,7 @@ class Survey:
         # A prepared fragment may have arrived since the hashes were compared, so it is never presumed on a member.
         # Neither is a fragment with the wrong index, which a digest does not show.
         unsettled = {hash_hex[-3:] for hash_hex, holding in own.items() if not is_regular(holding, index_of(self.own))}
-        listed: dict[int, tuple[set[str], Mapping[str, Holding] | None]] = {}
+        listed: dict[int, tuple[set[str], Mapping[str, Holding]]] = {}
         for member in self.responding:
             hashes = self._hashes[member.id]
             wanted = [s for s in suffixes if s in hashes and (hashes[s] != self._own_hashes.get(s) or s in unsettled)]
@@ -135,7 +135,7 @@ class Survey:
         members = self.responding
         others = [each for each in members if each.id != self.own.id]
         found = []
-        for hash_hex in sorted(set(own).union(*(listed[each.id][1] or () for each in others))):
+        for hash_hex in sorted(set(own).union(*(listed[each.id][1] for each in others))):
             suffix, held = hash_hex[-3:], {self.own.id: own.get(hash_hex, NOTHING)}
             for member in others:
                 covered, inventory = listed[member.id]
@@ -143,15 +143,15 @@ class Survey:
                     held[member.id] = NOTHING
                 elif suffix not in covered:
                     held[member.id] = _with_index(held[self.own.id], index_of(self.own), index_of(member))
-                elif inventory is not None:
+                else:
                     held[member.id] = inventory.get(hash_hex, NOTHING)
             found.append(ObjectState(hash_hex, members, held))
         return found
 
-    def _inventory(self, member: ReplicaLocation, suffixes: Sequence[str]) -> Mapping[str, Holding] | None:
-        return self._request(
-            member, lambda: self.calls.inventory(member, self.local.policy_index, self.partition, suffixes)
-        )
+    def _inventory(self, member: ReplicaLocation, suffixes: Sequence[str]) -> Mapping[str, Holding]:
+        """Returns nothing for a member that fails, which no longer counts as responding."""
+        call = partial(self.calls.inventory, member, self.local.policy_index, self.partition, suffixes)
+        return self._request(member, call) or {}
 
     def _request[T](self, member: ReplicaLocation, call: Callable[[], T | NodeFailure]) -> T | None:
         result = self.guard.call(member, call)

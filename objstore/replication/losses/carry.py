@@ -53,7 +53,7 @@ class LossCarrier:
         for node, shared in by_node(lacking, partitions):
             query, report = LossQuery(local.power, shared), LossReport(is_complete=False)
             while not report.is_complete:
-                response = self.calls.losses(node, local.policy_index, query) or LossReport()
+                response = self.calls.losses(node, local.policy_index, query)
                 if isinstance(response, NodeFailure):
                     _log.warning("backfill failed: %s", response.reason)
                     break

@@ -53,12 +53,12 @@ class Verdicts(NamedTuple):
 class LossInheritance:
     """The rule for one data directory on this node's drives. The methods raise OSError.
 
-    ask: Sends a query to a member. None is the response of a server that does not support it.
+    ask: Sends a query to a member.
     """
 
     sync_states: SyncStateStore
     fs: Fs
-    ask: Callable[[ReplicaLocation, LossQuery], LossReport | NodeFailure | None]
+    ask: Callable[[ReplicaLocation, LossQuery], LossReport | NodeFailure]
     scheme: ErasureScheme | None = None
 
     def report(self, device: str, query: LossQuery) -> LossReport:
@@ -106,7 +106,7 @@ class LossInheritance:
     def _put_response(self, put: Callable[[object], object], node: ReplicaLocation, query: LossQuery) -> None:
         report = None
         try:
-            response = self.ask(node, query) or LossReport()
+            response = self.ask(node, query)
             report = None if isinstance(response, NodeFailure) else response
         finally:
             put((node, report))

@@ -20,7 +20,7 @@ from objstore.replication.objects.record_sender import BUSY, Offers, RecordSessi
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
-from objstore.storage.packing import FileSuffixes, PackedObjects
+from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica
 
 SETTLE_S = 1.0
@@ -76,8 +76,6 @@ class BulkPush:
     def partitions(self, partitions: Sequence[int], is_overdue: Callable[[], bool] = bool) -> PushResult:
         """Pushes what the peer lacks of these partitions, except for files that are many or large.
 
-        It may push nothing to a peer that does not support records.
-
         is_overdue: Returns whether no further session may begin.
         """
         result = PushResult()
@@ -90,7 +88,7 @@ class BulkPush:
         return result
 
     def objects(self, replicas: Sequence[ObjectReplica]) -> PushResult:
-        """Pushes those of these objects, which are in the source's partition, that any kind of peer lacks."""
+        """Pushes those of these objects, which are in the source's partition, that the peer lacks."""
         result = PushResult()
         self._offer({self.source.subject.partition: replicas}, result)
         return result
@@ -110,16 +108,13 @@ class BulkPush:
     def _run_session(
         self, offers: Offers, holds_back: Callable[[ObjectReplica], bool], result: PushResult
     ) -> Offers | None:
-        """Returns the requested objects that were held back, or None if the session failed or was not supported."""
+        """Returns the requested objects that were held back, or None if the session failed."""
         session = RecordSession(self.source, self.packed, offers, holds_back)
         for _ in range(BUSY_ATTEMPTS):
             outcome = session.run(self.sender, self.node)
-            if outcome is None:
-                return None
             result.failure = outcome.failure
             if not result.is_busy:
                 break
-        assert outcome is not None
         result.counts.update(ssync=1, objects=outcome.sent, bytes=outcome.sent_bytes)
         return session.held if outcome.failure is None else None
 
@@ -149,8 +144,6 @@ class BulkPush:
 
     def _inventory(self, partition: str) -> _Inventory:
         packed, source = self.packed, self.source
-        if not isinstance(packed, FileSuffixes):
-            return _Inventory(packed.inventory(partition), False)
         # An object may change its form during the inventory, so the files are looked for both before and after it.
         before, replicas = packed.file_suffixes(partition), packed.inventory(partition)
         suffixes = before | packed.file_suffixes(partition)

@@ -1,14 +1,13 @@
 """Packs the files of a partition whose digests differ from those of its other replicas.
 
-Earlier releases kept bodies above 64 KiB as files, and a drive that receives such an object packs it. The digests of
-the replicas (storage/packing.py) then differ for good, and every write to the partition costs a full comparison.
+A drive may have small objects as files, and a drive that receives such an object packs it. The digests of the replicas
+(storage/packing.py) would then differ for good, and every write to the partition would cost a full comparison.
 """
 
 from contextlib import suppress
 
 from objstore.core.errors import DomainError
 from objstore.storage.engine import Engine
-from objstore.storage.packing import packing
 
 STEP_OBJECTS = 128
 
@@ -29,7 +28,7 @@ class LeftoverFiles:
             return
         self._searched.add(key)
         with suppress(DomainError, OSError):
-            packed, name = packing(engine.packed(device, policy_index)), str(partition)
-            has_files = packed is not None and not packed.is_all_packed(name)
-            if has_files and engine.partition(device, policy_index, name).convert(STEP_OBJECTS):
+            packed, name = engine.packed(device, policy_index), str(partition)
+            has_files = not packed.is_all_packed(name)
+            if has_files and engine.partition(device, policy_index, name).pack_files(STEP_OBJECTS):
                 self._searched.discard(key)

@@ -1,4 +1,4 @@
-"""Compares many partitions of a packing drive with their other replicas, by digests that need no suffix hashes
+"""Compares many partitions of a drive with their other replicas, by digests that need no suffix hashes
 (wire/replication/summaries.py).
 
 The replicas are not summarised at the same instant, so a client's write in between makes a partition look different.
@@ -16,7 +16,7 @@ from objstore.replication.objects.digest_exchange import MatchingPartition, matc
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 from objstore.storage.engine import Engine
-from objstore.storage.packing import EMPTY_DIGEST, packing
+from objstore.storage.packing import EMPTY_DIGEST
 from objstore.wire.replication.summaries import PartitionSummary
 
 ROUNDS = 4
@@ -32,17 +32,17 @@ class Comparison:
     matching: The partitions whose replicas all matched in one round.
     unmatched: By peer, the partitions that matched in no round.
     failures: The peers that failed.
-    unsupported: The peers that provide no such digests.
+    unreadable: The peers that could not read the first partition of a request, and so gave no digest.
     """
 
     matching: dict[int, MatchingPartition] = field(default_factory=dict)
     unmatched: dict[int, set[int]] = field(default_factory=dict)
     failures: dict[int, NodeFailure] = field(default_factory=dict)
-    unsupported: set[int] = field(default_factory=set)
+    unreadable: set[int] = field(default_factory=set)
 
     def differing(self, node: ReplicaLocation) -> list[int]:
         """Returns the unmatched partitions of a peer that has provided digests, and none for any other peer."""
-        return [] if node.id in self.failures or node.id in self.unsupported else sorted(self.unmatched[node.id])
+        return [] if node.id in self.failures or node.id in self.unreadable else sorted(self.unmatched[node.id])
 
 
 def compare(
@@ -61,19 +61,19 @@ def compare(
             found.unmatched.setdefault(node.id, set()).add(partition)
 
     def is_open(node: ReplicaLocation, partition: int) -> bool:
-        is_usable = node.id not in found.failures and node.id not in found.unsupported
+        is_usable = node.id not in found.failures and node.id not in found.unreadable
         return is_usable and partition in found.unmatched[node.id] and rounds[node.id, partition] < ROUNDS
 
     def asked(node: ReplicaLocation, partitions: Sequence[int]) -> Summaries:
         # A peer that has already matched is asked again with the others, so that one round yields all tokens.
-        if node.id in found.failures or node.id in found.unsupported:
+        if node.id in found.failures or node.id in found.unreadable:
             return {}
         response = ask(node, partitions)
         if isinstance(response, NodeFailure):
             found.failures[node.id] = response
             return {}
         if not response:
-            found.unsupported.add(node.id)
+            found.unreadable.add(node.id)
         for partition, summary in response.items():
             # A write in between seldom explains an empty replica, and a new drive has thousands of them.
             rounds[node.id, partition] += ROUNDS if summary.digest == EMPTY_DIGEST else 1
@@ -94,14 +94,12 @@ def compare(
 def summarise_packed(
     engine: Engine, clock: Clock, device: str, policy_index: int, partitions: Sequence[int]
 ) -> dict[int, PartitionSummary]:
-    """Works like digest_exchange.summarise(), with the digests of an engine that packs. Returns none for another one.
+    """Works like digest_exchange.summarise(), with the digests of storage/packing.py.
 
     Raises DeviceUnavailable or OSError if the drive as a whole cannot be read.
     """
     found: dict[int, PartitionSummary] = {}
-    packed = packing(engine.packed(device, policy_index))
-    if packed is None:
-        return found
+    packed = engine.packed(device, policy_index)
     until_s = clock.monotonic() + digest_exchange.TIME_BUDGET_S
     stamps = engine.change_tokens(device, policy_index, partitions, clock.now().seconds)
     try:

@@ -21,7 +21,6 @@ from objstore.replication.objects.ssync_sender import (
     SsyncSender,
     check_error,
     end_updates,
-    exchange_offers,
     expect,
     offer_line,
     send_object,
@@ -79,12 +78,8 @@ class RecordSession:
     holds_back: Callable[[ObjectReplica], bool]
     held: dict[str, list[ObjectReplica]] = field(default_factory=dict)
 
-    def run(self, sender: SsyncSender, node: ReplicaLocation) -> SsyncResult | None:
-        """Returns the result, whose `in_sync` is empty. Errors of the peer are returned, never raised.
-
-        A peer that does not support records gets an ordinary session. If the offers span several partitions, it gets
-        nothing, and the result is None.
-        """
+    def run(self, sender: SsyncSender, node: ReplicaLocation) -> SsyncResult:
+        """Returns the result, whose `in_sync` is empty. Errors of the peer are returned, never raised."""
         headers, path = [of_policy(self.source.subject.policy_index), records.REQUESTED], f"/{next(iter(self.offers))}"
         try:
             session = open_duplex(sender.caller, node, ssync.METHOD, path, headers, sender.timeout_s)
@@ -92,14 +87,12 @@ class RecordSession:
             return SsyncResult(failure=NodeFailure.of_error(node, error))
         if isinstance(session, NodeFailure):
             return SsyncResult(failure=session)
-        has_records = records.HEADER in session.headers
-        is_possible = has_records or len(self.offers) == 1
         try:
-            if has_records and not is_ready(session):
+            if not is_ready(session):
                 return SsyncResult(failure=NodeFailure(f"{name_of(node)}: busy with other transfers", BUSY))
-            wanted, pairs = self._exchange(session, self.offers if is_possible else {}, has_records)
+            wanted, pairs = self._exchange(session)
             session.send(ssync.encode(ssync.UPDATES_START))
-            sent = self._send(session, wanted, pairs, has_records)
+            sent = self._send(session, wanted, pairs)
             end_updates(session)
         except BadLine as error:
             return SsyncResult(failure=NodeFailure.of_lie(node, str(error)))
@@ -107,14 +100,12 @@ class RecordSession:
             return SsyncResult(sent_bytes=session.sent, failure=NodeFailure.of_error(node, error))
         finally:
             session.close()
-        return SsyncResult(sent=sent, sent_bytes=session.sent) if is_possible else None
+        return SsyncResult(sent=sent, sent_bytes=session.sent)
 
-    def _exchange(
-        self, session: DuplexRequest, offers: Offers, has_records: bool
-    ) -> tuple[Mapping[str, WantedParts], list[tuple[str, str]]]:
+    def _exchange(self, session: DuplexRequest) -> tuple[Mapping[str, WantedParts], list[tuple[str, str]]]:
         """Returns the peer's requests by hash, and the partition and hash of each object to send."""
         wanted, pairs = {}, []
-        for partition, replica, parts in (_requested if has_records else _requested_one_by_one)(session, offers):
+        for partition, replica, parts in _requested(session, self.offers):
             if self.holds_back(replica):
                 self.held.setdefault(partition, []).append(replica)
             else:
@@ -122,15 +113,11 @@ class RecordSession:
                 pairs.append((partition, replica.hash_hex))
         return wanted, pairs
 
-    def _send(
-        self, session: DuplexRequest, wanted: Mapping[str, WantedParts], pairs: list[tuple[str, str]], has_records: bool
-    ) -> int:
+    def _send(self, session: DuplexRequest, wanted: Mapping[str, WantedParts], pairs: list[tuple[str, str]]) -> int:
         """Returns the number of objects sent."""
         source = self.source
         ordered = source.threads.read(source.device, self.packed.in_storage_order, pairs) if pairs else []
         others = sorted(set(pairs) - set(ordered)) if len(ordered) < len(pairs) else []
-        if not has_records:
-            ordered, others = [], ordered + others
         sent = done = 0
         while done < len(ordered):
             some = ordered[done : done + FRAME_RECORDS]
@@ -139,8 +126,7 @@ class RecordSession:
             done, sent = done + frame.count, sent + frame.sent
             others += frame.others
         for partition, hash_hex in others:
-            if has_records:
-                session.send(ssync.encode(records.PARTITION + partition))
+            session.send(ssync.encode(records.PARTITION + partition))
             subject = SsyncPartition(source.subject.policy_index, partition)
             sent += send_object(session, wanted[hash_hex], replace(source, subject=subject))
         return sent
@@ -179,13 +165,6 @@ def exchange_record_offers(
     for _, pairs in lines:
         yield from filter(None, records.parse_wanted(session.read_line(), [hash_hex for hash_hex, _ in pairs]))
     expect(session, ssync.MISSING_END)
-
-
-def _requested_one_by_one(session: DuplexRequest, offers: Offers) -> Iterator[_Request]:
-    """Works like _requested() in an ordinary session, which has one partition."""
-    offered = {each.hash_hex: (partition, each) for partition, replicas in offers.items() for each in replicas}
-    wanted = exchange_offers(session, [offer_line(each) for _, each in offered.values()], offered)
-    return ((*offered[hash_hex], parts) for hash_hex, parts in wanted.items())
 
 
 def send_frame(session: DuplexRequest, content: bytes, source: DriveSource) -> None:

@@ -146,11 +146,7 @@ def exchange_offers(
     session.send(ssync.encode(ssync.MISSING_START, *offers, ssync.MISSING_END))
     expect(session, ssync.MISSING_START)
     wanted: dict[str, WantedParts] = {}
-    empty_lines = 0
     while (line := session.read_line()) != ssync.MISSING_END:
-        if not line and empty_lines == 0:
-            empty_lines = 1  # Some servers send an empty line if they request nothing.
-            continue
         check_error(line)
         each = WantedParts.parse(line)
         if each.hash_hex not in offered or each.hash_hex in wanted:

@@ -1,4 +1,4 @@
-"""Inspection of a directory that has one subdirectory for each partition, as databases and the file engine do."""
+"""Inspection of a directory that has one subdirectory for each partition, as databases and object files do."""
 
 import os
 from collections.abc import Collection

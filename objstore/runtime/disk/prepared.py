@@ -1,4 +1,4 @@
-"""Prepared space, which follows the records of a packed volume or of a row journal with stored_format = 6.
+"""Prepared space, which follows the records of a packed volume or of a row journal.
 
 A sync of a growing file must also commit its size, which costs a hard disk a seek and a second flush. Small
 transactions therefore overwrite space that an earlier sync has written. fallocate() would not do, because the first

@@ -1,1 +1,1 @@
-"""The file engine: everything that knows the paths and file formats on a drive. See doc/formats/objects.md."""
+"""The objects that are files: everything that knows their paths and formats. See doc/formats/objects.md."""

@@ -1,61 +1,14 @@
-"""Opens the object in a hash directory without knowing its name, as the auditor has to.
-
-A reader derives the directory from the name. The auditor starts from the directory, and the stored name is one of the
-things that it verifies. These functions must run in a native thread of the drive.
-"""
+"""The auditor's work on the directories of a partition. These functions must run in a native thread of the drive."""
 
 import os
 from contextlib import suppress
 
-from objstore.core.hashing import HashSecrets
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import Absent, StoredObject
-from objstore.storage.files.metadata import BadMetadata, OverflowMissing, add_checksum
-from objstore.storage.files.reader import MAX_LISTINGS, live_in, open_object, read_metadata
-from objstore.storage.fragments import focused
-from objstore.storage.integrity import metadata_problem
+from objstore.storage.files.metadata import BadMetadata, add_checksum
 from objstore.storage.reclaim import CleaningRules
-from objstore.storage.replicas import AuditFailure, DamagedObject, NameMismatch
-from objstore.storage.resolve import ObjectFile, is_rsync_temporary, resolve
-from objstore.wire.fragments import Fragment
+from objstore.storage.resolve import is_rsync_temporary, resolve
 
 _HEX = frozenset("0123456789abcdef")
-
-
-def data_size(directory: str) -> int | None:
-    """Returns the size of the live .data file, or None if there is none. Raises OSError."""
-    data = live_in(directory).data
-    if data is None:
-        return None
-    try:
-        return os.lstat(f"{directory}/{data.name}").st_size
-    except FileNotFoundError:
-        return None
-
-
-def examine(
-    fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress, fragment: Fragment | None = None
-) -> StoredObject | Absent:
-    """Opens the object in a hash directory, and verifies everything except its body. `address.name` is ignored.
-
-    Raises AuditFailure if the object is corrupt, and OSError if the drive cannot be read.
-    """
-    for attempt in range(MAX_LISTINGS):
-        live = live_in(directory)
-        data = focused(live, fragment).data
-        if data is None:
-            return Absent(None, Absent.of(live).versions)
-        try:
-            return _opened(fs, secrets, directory, address, data, fragment)
-        except (FileNotFoundError, OverflowMissing) as error:
-            # The object was replaced after the listing. On the last attempt, an overflow file is really missing.
-            if attempt == MAX_LISTINGS - 1 and isinstance(error, OverflowMissing):
-                raise AuditFailure(data, error.reason) from None
-        except BadMetadata as error:
-            raise AuditFailure(data, error.reason) from None
-    # The object is replaced faster than it can be opened, so it is in active use and needs no audit now.
-    return Absent()
 
 
 def remove_rsync_temporaries(fs: Fs, directory: str, rules: CleaningRules, age_s: float) -> int:
@@ -66,32 +19,6 @@ def remove_rsync_temporaries(fs: Fs, directory: str, rules: CleaningRules, age_s
         if is_rsync_temporary(name) and _age_s(path, rules) > age_s:
             removed += fs.unlink(path)
     return removed
-
-
-def _opened(
-    fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress, data: ObjectFile, fragment: Fragment | None
-) -> StoredObject | Absent:
-    found = read_metadata(fs, directory, data.name)
-    reason = metadata_problem(
-        found.headers,
-        os.stat(f"{directory}/{data.name}").st_size,
-        hash_of_name=_hash_of(secrets, found.name),
-        directory_hash=address.hash_hex,
-    )
-    if reason is not None:
-        raise AuditFailure(data, reason)
-    try:
-        return open_object(fs, directory, address._replace(name=found.name), fragment)
-    except DamagedObject as error:
-        raise AuditFailure(data, error.reason) from None
-    except NameMismatch:
-        # An object with the same hash has just replaced it. That is not corruption, and the next pass audits it.
-        return Absent()
-
-
-def _hash_of(secrets: HashSecrets, name: str) -> str:
-    parts = name.split("/", 3)
-    return secrets.hash_path(*parts[1:]) if len(parts) == 4 and not parts[0] else ""
 
 
 def _age_s(path: str, rules: CleaningRules) -> float:

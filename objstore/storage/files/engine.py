@@ -1,18 +1,17 @@
-"""The engine that stores objects as files, with the layout and metadata of doc/formats/objects.md."""
+"""The objects that are files, with the layout and metadata of doc/formats/objects.md."""
 
 import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from contextlib import AbstractContextManager, ExitStack
 from functools import cached_property, partial
 
 from objstore.core.change_tokens import UNSTABLE
-from objstore.core.errors import Corrupt, DeviceUnavailable, NameCollision, PowerMismatch, Promised, StagedBodyMissing
-from objstore.core.hashing import HashSecrets
+from objstore.core.errors import PowerMismatch, Promised, StagedBodyMissing
 from objstore.core.part_power import PowerState, partition_at
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk import presence
-from objstore.runtime.disk.devices import NO_RESERVE, Devices, FreeSpaceTracker, Reserve
+from objstore.runtime.disk.devices import Devices, FreeSpaceTracker, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
@@ -21,10 +20,7 @@ from objstore.storage.drive_power import DrivePower
 from objstore.storage.engine import (
     CONTENT_TYPE_TIMESTAMP,
     TIMESTAMP,
-    Absent,
-    Batch,
     StagingWriter,
-    StoredObject,
     Writer,
     WriteSettings,
     data_headers,
@@ -32,10 +28,10 @@ from objstore.storage.engine import (
 from objstore.storage.files.fragments import FragmentFiles
 from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.metadata import BadMetadata, Metadata
+from objstore.storage.files.metadata import Metadata
 from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.places import ObjectPlaces
-from objstore.storage.files.reader import close_object, live_in, open_object, read_metadata
+from objstore.storage.files.reader import live_in
 from objstore.storage.files.relinking import link
 from objstore.storage.files.scrub import scrub_partition
 from objstore.storage.files.staging import DiskStagingWriter, claim, copy_staged
@@ -46,37 +42,26 @@ from objstore.storage.files.writer import (
     DiskWriter,
     FileCheck,
     OtherRecords,
-    no_other_records,
-)
-from objstore.storage.fragments import (
-    Wanted,
-    discarded_names,
-    focused,
-    holds_only,
-    is_committed,
-    is_one_of_several,
-    removed_names,
 )
 from objstore.storage.outbox.intent_markers import boot_id
-from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_newer, unresolved_promises
+from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_newer
 from objstore.storage.quarantine import move_to_quarantine
-from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, no_horizon
-from objstore.storage.replicas import DamagedObject, NameMismatch, ScrubResult
-from objstore.storage.resolve import META, LiveSet, data_name, meta_name, tombstone_name
-from objstore.storage.separate_writes import SeparateWrites
-from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.storage.reclaim import CleaningRules
+from objstore.storage.replicas import ScrubResult
+from objstore.storage.resolve import LiveSet, data_name, meta_name, tombstone_name
+from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.fragments import CommitResult, Fragment
 from objstore.wire.staging import StagedBody
 
 
 class DiskEngine:
-    """The Engine for the drives of one node.
+    """The files on the drives of one node, for PackedEngine. Most methods are the files' part of those of Engine.
 
     reserve: The free space that uploads may not use.
     reclaim_age_s: How long tombstones are kept.
     horizon: Returns the reclaim horizon (storage/reclaim.py).
-    other_records: The records of an engine that leaves only some objects to this one.
-    check_file: That engine's check of a file against its promises, and the other entries of the file's key.
+    other_records: Holds the log's lock, and yields the names of an object's records.
+    check_file: Checks a file against the promises, and the other entries of the file's key.
     erasure_coded: The indexes of the policies whose hashes.pkl has a hash for each fragment index.
     part_power: Returns the partition power of a policy's ring, or None without a ring.
     """
@@ -84,55 +69,31 @@ class DiskEngine:
     def __init__(
         self,
         devices: Devices,
-        secrets: HashSecrets,
         clock: Clock,
         *,
-        fs: Fs | None = None,
-        reserve: Reserve = NO_RESERVE,
-        reclaim_age_s: float = RECLAIM_AGE_S,
-        settings: WriteSettings | None = None,
-        other_records: OtherRecords = no_other_records,
-        erasure_coded: Collection[int] = (),
-        horizon: Callable[[], float] = no_horizon,
-        part_power: Callable[[int], int | None] = lambda policy_index: None,
-        check_file: FileCheck | None = None,
+        fs: Fs,
+        reserve: Reserve,
+        reclaim_age_s: float,
+        settings: WriteSettings,
+        other_records: OtherRecords,
+        erasure_coded: Collection[int],
+        horizon: Callable[[], float],
+        part_power: Callable[[int], int | None],
+        check_file: FileCheck,
     ) -> None:
         self._check_file = check_file
         self.devices = devices
-        self._secrets = secrets
         self._clock = clock
-        self.fs = fs or Fs()
-        self._directories = PartitionDirectories(devices, self.fs)
+        self.fs = fs
+        self._directories = PartitionDirectories(devices)
         self.free_space = FreeSpaceTracker(reserve)
         self._reclaim_age_s = reclaim_age_s
         self._horizon = horizon
-        self._settings = settings or WriteSettings()
+        self._settings = settings
         self._other_records = other_records
-        self.erasure_coded = erasure_coded
+        self._erasure_coded = erasure_coded
         self._part_power = part_power
         self._places: dict[tuple[str, int], ObjectPlaces] = {}
-
-    def open(self, address: ObjectAddress, preferences: Wanted = None) -> StoredObject | Absent:
-        layout = self._layout(address.device, address.policy_index)
-        try:
-            with disk_errors(address.device):
-                return self._places_of(address).read(
-                    address, lambda at: open_object(self.fs, layout.object(at), at, preferences), close_object
-                )
-        except DamagedObject as error:
-            reason = error.reason
-        except NameMismatch as error:
-            if self._hash_of(error.name) == address.hash_hex:
-                raise NameCollision(address.name) from None
-            reason = f"holds {error.name!r}, which belongs elsewhere"
-        address = self.placed(address)
-        self._quarantine_damaged(address, preferences)
-        raise Corrupt(layout.object(address), reason)
-
-    def live(self, address: ObjectAddress) -> LiveSet:
-        layout = self._layout(address.device, address.policy_index)
-        with disk_errors(address.device):
-            return self._places_of(address).read(address, lambda at: live_in(layout.object(at)))
 
     def check_free_space(self, device: str, incoming_bytes: int) -> None:
         self.free_space.check(self.devices.path(device), incoming_bytes)
@@ -169,7 +130,7 @@ class DiskEngine:
         return writer
 
     def _new_file(self, address: ObjectAddress) -> AnonymousFile:
-        layout = self._layout(address.device, address.policy_index)
+        layout = self._layout(address.device)
         placed, places = self.placed(address), self._places_of(address)
         return AnonymousFile(self.fs, layout, placed, self._other_records, places, self._check_file)
 
@@ -198,7 +159,7 @@ class DiskEngine:
         order: WriteOrder = WriteOrder.BY_DATE,
         fragment: Fragment | None = None,
     ) -> None:
-        layout = self._layout(address.device, address.policy_index)
+        layout = self._layout(address.device)
         if not address.may_use_reserve:
             self.free_space.take(layout.path, len(body))
         stored = Metadata(address.name, data_headers(timestamp, headers, len(body), crc))
@@ -225,7 +186,7 @@ class DiskEngine:
             stored[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
         name = meta_name(timestamp, content_type_timestamp)
         layout, admission = (
-            self._layout(address.device, address.policy_index),
+            self._layout(address.device),
             WriteAdmission(timestamp, order, self.boot_time, is_post=True),
         )
         self._write(layout, address, b"", name, Metadata(address.name, stored), admission)
@@ -239,16 +200,10 @@ class DiskEngine:
     ) -> None:
         stored = Metadata(address.name, {TIMESTAMP: timestamp.internal})
         layout, admission = (
-            self._layout(address.device, address.policy_index),
+            self._layout(address.device),
             WriteAdmission(timestamp, order, self.boot_time),
         )
         self._write(layout, address, b"", tombstone_name(timestamp), stored, admission)
-
-    def restore(self, address: ObjectAddress, name: str, headers: dict[str, str], body: bytes) -> None:
-        """Durably writes the file for a record of another form. No promise blocks it, because it changes no name."""
-        layout = self._layout(address.device, address.policy_index)
-        self.free_space.take(layout.path, len(body))
-        self._write(layout, address, body, name, Metadata(address.name, headers), None)
 
     def commit_version(
         self,
@@ -263,14 +218,7 @@ class DiskEngine:
         return self._change(address, lambda at: self._fragments(at).abort(timestamp), is_repeatable=False)
 
     def is_aborted(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
-        return presence.exists(self._layout(address.device, address.policy_index).abort(address, timestamp))
-
-    def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
-        self.remove_fragments(address, lambda live: discarded_names(live, timestamp))
-        return not is_committed(self.live(address), timestamp)
-
-    def remove_fragment(self, address: ObjectAddress, fragment: Fragment) -> None:
-        self._remove(address, fragment.timestamp, fragment.index, is_damaged=False)
+        return presence.exists(self._layout(address.device).abort(address, timestamp))
 
     def remove_fragments(
         self, address: ObjectAddress, choose: Callable[[LiveSet], list[str]], *, is_damaged: bool = False
@@ -279,18 +227,13 @@ class DiskEngine:
         return self._change(address, lambda at: self._fragments(at).remove(choose, is_damaged=is_damaged))
 
     def _fragments(self, address: ObjectAddress) -> FragmentFiles:
-        return FragmentFiles(
-            self.fs, self._layout(address.device, address.policy_index), address, self._checked_records
-        )
-
-    def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
-        return nullcontext(SeparateWrites(self))
+        return FragmentFiles(self.fs, self._layout(address.device), address, self._checked_records)
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
         self._change(address, lambda at: self._promise(at, timestamp, data, touched), is_repeatable=False)
 
     def _promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
-        layout = self._layout(address.device, address.policy_index)
+        layout = self._layout(address.device)
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
             for directory in (partition, layout.temporary(address.policy_index)):
@@ -314,7 +257,7 @@ class DiskEngine:
         self._change(address, lambda at: self._withdraw(at, timestamp), is_repeatable=False)
 
     def _withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
-        layout = self._layout(address.device, address.policy_index)
+        layout = self._layout(address.device)
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
             self.fs.make_directories(partition)
@@ -325,32 +268,13 @@ class DiskEngine:
                     if found is not None and found.timestamp == timestamp:
                         self.fs.unlink(path)
 
-    def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
-        layout = self._layout(address.device, address.policy_index)
-        with disk_errors(address.device):
-            # Read in this order, so that a promise that concurrently becomes the earlier one is not missed.
-            last = Promise.read(self.fs, layout.promise(address))
-            return unresolved_promises(last, Promise.read(self.fs, layout.earlier_promise(address)), self.boot_time())
-
-    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None, index: int | None = None) -> str | None:
-        layout = self._layout(address.device, address.policy_index)
-        if not presence.lexists(layout.object(address)):  # The auditor also finds files in wrong partitions.
-            address = self.placed(address)
-        if (place := self._quarantine_posts(address)) is not None:
-            return place
-        if seen is None:
-            return self.quarantine_if(address, lambda: True)
-        if is_one_of_several(self.live(address), seen, index):
-            return self._remove(address, seen, index, is_damaged=True)
-        return self.quarantine_if(address, lambda: holds_only(live_in(layout.object(address)), seen, index))
-
     def quarantine_if(self, address: ObjectAddress, still: Callable[[], bool]) -> str | None:
         """Quarantines an object if still() confirms, under the partition's lock, that it is the corrupt version.
 
         Files are linked only under that lock, so a write that arrived after the corruption was detected is not
         quarantined.
         """
-        layout = self._layout(address.device, address.policy_index)
+        layout = self._layout(address.device)
         directory = layout.object(address)
         if not presence.lexists(directory):
             return None
@@ -370,7 +294,7 @@ class DiskEngine:
         *,
         relist: bool = False,
     ) -> dict[str, str]:
-        layout = self._layout(device, policy_index)
+        layout = self._layout(device)
         directory = layout.partition(policy_index, partition)
         if not _is_partition(partition):
             return {}
@@ -379,7 +303,7 @@ class DiskEngine:
             belongs = places.gather(partition)
             if not _is_directory(device, directory):
                 return {}
-            stored = PartitionHashes(self.fs, directory, policy_index in self.erasure_coded, belongs)
+            stored = PartitionHashes(self.fs, directory, policy_index in self._erasure_coded, belongs)
             before = places.current()
             found = stored.current(
                 self._rules(),
@@ -396,53 +320,44 @@ class DiskEngine:
         self, device: str, policy_index: int, partition: str, *, is_quick: bool = False, since_ns: int | None = None
     ) -> ScrubResult:
         with disk_errors(device):
-            directory = self._layout(device, policy_index).partition(policy_index, partition)
+            directory = self._layout(device).partition(policy_index, partition)
             return scrub_partition(self.fs, directory, self._rules(), is_quick=is_quick, since_ns=since_ns)
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
-        directory = self._layout(device, policy_index).partition(policy_index, partition)
+        directory = self._layout(device).partition(policy_index, partition)
         if suffixes and _is_partition(partition) and _is_directory(device, directory):
             with disk_errors(device):
                 PartitionHashes(self.fs, directory).invalidate(suffixes)
 
     def partitions(self, device: str, policy_index: int) -> list[str]:
-        self._layout(device, policy_index)
+        self._layout(device)
         return self.places(device, policy_index).partitions(self._directories.numbered(device, policy_index))
 
     def partition(self, device: str, policy_index: int, partition: str) -> FilePartition:
         return FilePartition(
             self.fs,
-            self._secrets,
             self._clock,
             self._directories.path(device, policy_index, partition),
             ObjectAddress(device, partition, policy_index, "", ""),
-            self.quarantine,
-            partial(self._directories.replicating, device, policy_index, partition),
             self.places(device, policy_index),
         )
 
-    def packed(self, device: str, policy_index: int) -> None:
-        return None
-
-    def maintain(self, device: str, policy_index: int) -> bool:
-        return False
-
     def placement(self, device: str, policy_index: int) -> DrivePower | None:
-        self._layout(device, policy_index)
+        self._layout(device)
         with disk_errors(device):
             return self.places(device, policy_index).agreed()
 
     def relink(self, device: str, policy_index: int, state: PowerState) -> Iterator[int]:
-        self._layout(device, policy_index)
+        self._layout(device)
         return self.places(device, policy_index).sweep(state)
 
     def link_ahead(self, address: ObjectAddress, next_power: int) -> None:
-        top, hash_hex = self._layout(address.device, address.policy_index).data(address.policy_index), address.hash_hex
+        top, hash_hex = self._layout(address.device).data(address.policy_index), address.hash_hex
         with disk_errors(address.device):
             link(self.fs, top, int(address.partition), hash_hex, partition_at(hash_hex, next_power), self._rules())
 
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
-        self._layout(device, policy_index)
+        self._layout(device)
         ungathered = self.places(device, policy_index).ungathered(partitions)
         tokens = self._directories.stamps(device, policy_index, partitions, now_s)
         return [UNSTABLE if each in ungathered else token for each, token in zip(partitions, tokens, strict=True)]
@@ -467,7 +382,7 @@ class DiskEngine:
     def _change[T](
         self, address: ObjectAddress, change: Callable[[ObjectAddress], T], *, is_repeatable: bool = True
     ) -> T:
-        self._layout(address.device, address.policy_index)
+        self._layout(address.device)
         with disk_errors(address.device):
             return self._places_of(address).change(address, change, is_repeatable=is_repeatable)
 
@@ -482,7 +397,7 @@ class DiskEngine:
         body: bytes | bytearray | memoryview,
         name: str,
         stored: Metadata,
-        admission: WriteAdmission | None,
+        admission: WriteAdmission,
         checksums: BlockChecksums | None = None,
     ) -> None:
         """Durably writes one complete file of a hash directory."""
@@ -498,65 +413,12 @@ class DiskEngine:
             finally:
                 file.close()
 
-    def _remove(
-        self, address: ObjectAddress, timestamp: Timestamp, index: int | None, *, is_damaged: bool
-    ) -> str | None:
-        if is_committed(self.live(address), timestamp):
-            self.commit_version(address, timestamp)  # The other indexes may be committed only through this one.
-        choose = partial(removed_names, timestamp=timestamp, index=index)
-        return self.remove_fragments(address, choose, is_damaged=is_damaged)
-
-    def _quarantine_damaged(self, address: ObjectAddress, wanted: Wanted) -> None:
-        if self._quarantine_posts(address) is not None:
-            return
-        live = self.live(address)
-        file = focused(live, wanted).data
-        if len(live.fragments) < 2:
-            self.quarantine_if(address, lambda: self._is_damaged(address, wanted))
-        elif file is not None and self._is_damaged(address, Fragment(file.timestamp, file.fragment_index or 0)):
-            self.quarantine(address, file.timestamp, file.fragment_index)
-
-    def _quarantine_posts(self, address: ObjectAddress) -> str | None:
-        """Quarantines only the damaged POSTs of an object, if it has any, because its body may be the last copy."""
-        directory = self._layout(address.device, address.policy_index).object(address)
-
-        def is_damaged(name: str) -> bool:
-            try:
-                read_metadata(self.fs, directory, name)
-            except FileNotFoundError:
-                return False
-            except BadMetadata:
-                return True
-            return False
-
-        def choose(live: LiveSet) -> list[str]:
-            return [name for name in live.names if name.endswith(META) and is_damaged(name)]
-
-        with disk_errors(address.device):
-            return self.remove_fragments(address, choose, is_damaged=True) if choose(live_in(directory)) else None
-
-    def _is_damaged(self, address: ObjectAddress, wanted: Wanted) -> bool:
-        directory = self._layout(address.device, address.policy_index).object(address)
-        try:
-            found = open_object(self.fs, directory, address, wanted)
-        except DamagedObject, NameMismatch:
-            return True
-        close_object(found)
-        return False
-
     def _move_to_quarantine(self, layout: DeviceLayout, policy_index: int, path: str) -> str | None:
         return move_to_quarantine(self.fs, path, layout.quarantine(policy_index), lambda: uuid.uuid4().hex)
 
-    def _layout(self, device: str, policy_index: int) -> DeviceLayout:
-        """Raises DeviceUnavailable, also if the drive has packed objects of the policy that nothing else serves."""
-        layout = DeviceLayout(self.devices.path(device))
-        if self._other_records is no_other_records and layout.has_packed_records(policy_index):
-            raise DeviceUnavailable(
-                device,
-                f"{layout.packed(policy_index)} holds packed objects, which the engine of policy {policy_index} "
-                "cannot read; set its diskfile_module to egg:objstore#packed or egg:objstore#unpacking",
-            )
-        return layout
+    def _layout(self, device: str) -> DeviceLayout:
+        """Raises DeviceUnavailable."""
+        return DeviceLayout(self.devices.path(device))
 
     def _rules(self) -> CleaningRules:
         return CleaningRules.of(self._clock.now(), self._reclaim_age_s, self._horizon())
@@ -567,10 +429,6 @@ class DiskEngine:
 
     def boot_time(self) -> BootTime:
         return BootTime(self._boot, self._clock.monotonic())
-
-    def _hash_of(self, name: str) -> str:
-        parts = name.split("/", 3)[1:]
-        return self._secrets.hash_path(*parts) if len(parts) == 3 else ""
 
 
 def _is_directory(device: str, path: str) -> bool:

@@ -1,4 +1,4 @@
-"""The FormatInspector of the file engine (storage/inspection.py)."""
+"""The FormatInspector of the objects that are files (storage/inspection.py)."""
 
 import re
 from collections.abc import Iterator

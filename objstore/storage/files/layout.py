@@ -1,4 +1,4 @@
-"""The paths of the file engine, below the directories of storage/drive.py. See doc/formats/names.md.
+"""The paths of object files, below the directories of storage/drive.py. See doc/formats/names.md.
 
 objects[-N]/<partition>/<suffix>/<hash>/   the files of one object (storage/resolve.py selects the live ones)
 objects[-N]/<partition>/hashes.pkl …       the suffix hashes that replication compares (hashes.py)
@@ -17,7 +17,7 @@ ABORT_PREFIX = "abort-"
 
 
 class DeviceLayout(DriveDirectories):
-    """The file engine's paths on the drive that is mounted at `path`."""
+    """The paths of object files on the drive that is mounted at `path`."""
 
     __slots__ = ()
 

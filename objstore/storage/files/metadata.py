@@ -1,4 +1,4 @@
-"""The metadata of one file: a blob in its extended attributes, in the exact format that every Swift release reads.
+"""The metadata of one file: a blob in its extended attributes, in Swift's format.
 
     user.swift.metadata, …metadata1, …metadata2    the blob, in chunks of at most 64 KiB
     user.swift.metadata_checksum                   the hex MD5 of the whole blob
@@ -22,7 +22,7 @@ from typing import NamedTuple
 from objstore.core import pickles
 from objstore.core.http.headers import lowered, title
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.engine import CRC_ETAG, CRC_HEADER, has_foreign_crc
+from objstore.storage.engine import CRC_ETAG, CRC_HEADER, ETAG
 
 CHUNK_BYTES = 65_536
 OVERFLOW_HEAD_BYTES = 512
@@ -94,7 +94,8 @@ def _decode(blob: bytes) -> Metadata:
     name = headers.pop("name", None)
     if name is None:
         raise BadMetadata("metadata has no name")
-    if CRC_ETAG in headers and has_foreign_crc(headers.get):
+    if headers.get(CRC_ETAG) not in (None, headers.get(ETAG)):
+        # Swift has rebuilt this fragment, and given it all metadata of another one except the ETag.
         headers = {key: value for key, value in headers.items() if key not in (CRC_HEADER, CRC_ETAG)}
     return Metadata(name, headers)
 

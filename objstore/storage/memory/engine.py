@@ -15,6 +15,7 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
+from objstore.storage import keys
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import (
@@ -38,7 +39,9 @@ from objstore.storage.fragments import (
     removed_names,
     unmarked,
 )
+from objstore.storage.keys import LatestEntry
 from objstore.storage.memory.drive import MemoryDrive, PartitionContents, memory_drive
+from objstore.storage.memory.keys import MemoryKey
 from objstore.storage.memory.packing import MemoryPacking
 from objstore.storage.memory.records import MemoryFile, MemoryObject
 from objstore.storage.memory.stored_partition import MemoryPartition
@@ -48,6 +51,7 @@ from objstore.storage.replicas import DamagedObject, ScrubResult
 from objstore.storage.resolve import LiveSet, committed_name, data_name, meta_name, suffix_hash, tombstone_name
 from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.wire.entries import EntryPage, KeyHead
 from objstore.wire.fragments import CommitResult, Fragment
 from objstore.wire.staging import StagedBody
 
@@ -94,6 +98,13 @@ class MemoryEngine:
         drive = self.drive(address.device)
         with drive.lock:
             return drive.find(address).live
+
+    def latest_entry(self, null: ObjectAddress) -> LatestEntry:
+        return keys.latest_entry(self._key(null))
+
+    def entry_page(self, null: ObjectAddress, below: Timestamp) -> EntryPage:
+        reclaimable = Timestamp.from_seconds(max(self._clock.now().seconds - self._reclaim_age_s / 2, 0))
+        return keys.entry_page(self._key(null), below.ticks, reclaimable.ticks)
 
     def check_free_space(self, device: str, incoming_bytes: int) -> None:
         self.drive(device)
@@ -193,16 +204,31 @@ class MemoryEngine:
         return nullcontext(SeparateWrites(self))
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
-        drive, key = self.drive(address.device), _promise_key(address)
+        drive = self.drive(address.device)
         with drive.lock:
-            live, now = drive.find(address).live, self._boot_time()
+            live = drive.find(address).live
             refuse_newer(address.name, live, timestamp, data, touched)
-            found = drive.promises.get(key)
-            if found is not None and found.blocks_others(now):
-                raise Promised(address.name, found.timestamp)
-            if found is not None and found.is_later_than(drive.earlier_promises.get(key)):
-                drive.earlier_promises[key] = found
-            drive.promises[key] = Promise(timestamp, now.now_s, now.boot, live.visible_names)
+            self._give(drive, address, timestamp, live.visible_names, drive.promises.get(_promise_key(address)))
+
+    def promise_key(self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
+        drive, whole = self.drive(null.device), keys.key_address(null)
+        with drive.lock:
+            key = MemoryKey(drive, null)
+            latest = keys.latest_entry(key)
+            keys.check_promise(null.name, timestamp, latest, seen, touched)
+            replaced = keys.open_promise(drive.promises.get(_promise_key(whole)), key)
+            self._give(drive, whole, timestamp, latest.names, replaced)
+        return latest
+
+    def _give(
+        self, drive: MemoryDrive, address: ObjectAddress, stamp: Timestamp, names: tuple[str, ...], last: Promise | None
+    ) -> None:
+        key, now = _promise_key(address), self._boot_time()
+        if last is not None and last.blocks_others(now):
+            raise Promised(address.name, last.timestamp)
+        if last is not None and last.is_later_than(drive.earlier_promises.get(key)):
+            drive.earlier_promises[key] = last
+        drive.promises[key] = Promise(stamp, now.now_s, now.boot, names)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         drive, key = self.drive(address.device), _promise_key(address)
@@ -278,6 +304,9 @@ class MemoryEngine:
     def maintain(self, device: str, policy_index: int) -> bool:
         return False
 
+    def remove_postponed(self, device: str, policy_index: int) -> bool:
+        return False
+
     def placement(self, device: str, policy_index: int) -> None:
         return None
 
@@ -306,10 +335,22 @@ class MemoryEngine:
             if admission is not None:
                 if admission.is_prepare and (*key, admission.timestamp) in drive.aborted:
                     raise Conflict(address.name, admission.timestamp)
+                admission, of_key = keys.admit(
+                    address,
+                    name,
+                    admission,
+                    lambda each: drive.promises.get(_promise_key(each)),
+                    partial(MemoryKey, drive, address),
+                )
                 admission.check(drive.promises.get(key), address.name, lambda: drive.find(address).live)
-                if admission.order is WriteOrder.PROMISED:
-                    del drive.promises[key]
+                if fulfilled := address if admission.order is WriteOrder.PROMISED else of_key:
+                    del drive.promises[_promise_key(fulfilled)]
             self._add(drive, address, name, file)
+
+    def _key(self, null: ObjectAddress) -> MemoryKey:
+        drive = self.drive(null.device)
+        with drive.lock:
+            return MemoryKey(drive, null)
 
     def _add(self, drive: MemoryDrive, address: ObjectAddress, name: str, file: MemoryFile) -> None:
         contents = drive.partitions.setdefault((address.policy_index, address.partition), PartitionContents())

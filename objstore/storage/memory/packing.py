@@ -22,7 +22,6 @@ class MemoryPacking:
     partition: Callable[[str], MemoryPartition]
     hashes: Callable[[str], Mapping[str, str]]
     partitions: Callable[[], list[str]]
-    is_packing = True
 
     def digests(self, partitions: Iterable[int]) -> Iterator[bytes]:
         for partition in partitions:

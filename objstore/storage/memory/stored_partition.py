@@ -93,7 +93,7 @@ class MemoryPartition:
         with self.drive.lock:
             return iter(sorted(key for key, found in self._objects.items() if found.changed_ns >= since_ns))
 
-    def convert(self, limit: int) -> int:
+    def pack_files(self, limit: int) -> int:
         return 0
 
     @property

@@ -1,6 +1,6 @@
 """The engine that packs small objects into a few large files per drive and policy. See doc/formats/packed.md.
 
-Bodies of up to 1 MiB, their POSTs and all tombstones are records in a log. Larger bodies stay with the file engine.
+Bodies of up to 1 MiB, their POSTs and all tombstones are records in a log. Larger bodies are files (storage/files/).
 The live set of an object is resolve() over the names of both forms.
 
     records, volumes, head      the files of the log
@@ -15,7 +15,7 @@ The live set of an object is resolve() over the names of both forms.
     record_body                 reads of parts of a large record
     drive                       one policy on one drive: its log together with its files
     stored_partition, bulk      replication and audit
-    conversion, archive_etags   moving objects from one form to the other
+    small_files                 packing the files that are small enough for the log
     engine, local_reader, inspection      the interfaces of storage/
 
 A thread that needs both a partition's lock and the log's lock takes the partition's first.

@@ -1,7 +1,7 @@
 """The Batch of the packed engine, and the group commit through which concurrent single writes share one.
 
 A write becomes a record unless its body is too large, the process has no ring, or the object keeps a live
-file, as when a large object gets a POST. Such a write goes to the file engine, outside the log's lock.
+file, as when a large object gets a POST. Such a write becomes a file, outside the log's lock.
 
 A prepared fragment is a record beside those of the older version. Its commit is a commit marker, a record without
 content, so the body is written once.
@@ -158,22 +158,18 @@ class RecordWrites:
     def latest_entry(self, null: ObjectAddress) -> LatestEntry:
         return keys.latest_entry(self._drive.keys.locked(null, self._transaction, has_files=self._has_files))
 
-    def promise(
-        self, address: ObjectAddress, stamp: Timestamp, data: Timestamp, touched: Timestamp, *, is_logged: bool
-    ) -> None:
-        """Implements Engine.promise(). For is_logged, see PromiseChanges.give()."""
+    def promise(self, address: ObjectAddress, stamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
+        """Implements Engine.promise()."""
         live = self.live(address)
         refuse_newer(address.name, live, stamp, data, touched)
-        self._give(address, stamp, live.visible_names, self.promises.last(address), is_logged)
+        self._give(address, stamp, live.visible_names, self.promises.last(address))
 
-    def promise_key(
-        self, null: ObjectAddress, stamp: Timestamp, seen: KeyHead, touched: Timestamp, *, is_logged: bool
-    ) -> LatestEntry:
-        """Implements KeyEngine.promise_key()."""
+    def promise_key(self, null: ObjectAddress, stamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
+        """Implements Engine.promise_key()."""
         key, whole = self._drive.keys.locked(null, self._transaction, has_files=self._has_files), keys.key_address(null)
         latest = keys.latest_entry(key)
         keys.check_promise(null.name, stamp, latest, seen, touched)
-        self._give(whole, stamp, latest.names, keys.open_promise(self.promises.last(whole), key), is_logged)
+        self._give(whole, stamp, latest.names, keys.open_promise(self.promises.last(whole), key))
         return latest
 
     def _give(
@@ -182,10 +178,9 @@ class RecordWrites:
         stamp: Timestamp,
         names: tuple[str, ...],
         replaced: Promise | None,
-        is_logged: bool,
     ) -> None:
         now = self._drive.files.boot_time()
-        self.promises.give(address, Promise(stamp, now.now_s, now.boot, names), replaced, is_logged=is_logged)
+        self.promises.give(address, Promise(stamp, now.now_s, now.boot, names), replaced)
         self._has_promises = True
 
     def commit_version(self, address: ObjectAddress, timestamp: Timestamp, is_forced: bool) -> CommitResult:
@@ -221,7 +216,7 @@ class RecordWrites:
         finally:
             self._transaction.close()
         for address, names in self._superseded:
-            # Only files that were listed under the lock. A later one may be the new record itself, unpacked.
+            # Only files that were listed under the lock. A later one may be a copy of the new record, by rsync.
             listed = [name for name in names if name in self._files_of(address)]
             # The writes are durable. If a file stays, it is ignored by readers and removed when its suffix is hashed.
             with suppress(OSError, DomainError):
@@ -280,14 +275,10 @@ def posted_headers(timestamp: Timestamp, headers: Mapping[str, str], typed_at: T
 
 
 class PackedBatch:
-    """The Batch and PromiseStore of one drive and policy. It holds the log's lock from its first call until its end.
+    """The Batch of one drive and policy. It holds the log's lock from its first call until its end."""
 
-    logs_promises: Whether new promises are records, and not files.
-    """
-
-    def __init__(self, drive: PolicyDrive, logs_promises: bool = True) -> None:
+    def __init__(self, drive: PolicyDrive) -> None:
         self._drive = drive
-        self._logs_promises = logs_promises
         self._writes: RecordWrites | None = None
         self._failure: BaseException | None = None
         self._errors = disk_errors(drive.device)
@@ -386,12 +377,12 @@ class PackedBatch:
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
         with self._errors:
-            (self._writes or self._resume()).promise(address, timestamp, data, touched, is_logged=self._logs_promises)
+            (self._writes or self._resume()).promise(address, timestamp, data, touched)
 
     def promise_key(self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
         with self._errors:
             writes = self._writes or self._resume()
-            return writes.promise_key(null, timestamp, seen, touched, is_logged=self._logs_promises)
+            return writes.promise_key(null, timestamp, seen, touched)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         with self._errors:

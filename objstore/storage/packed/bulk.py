@@ -40,10 +40,6 @@ class BulkAccess:
     drive: PolicyDrive
     rules: Callable[[], CleaningRules]
 
-    @property
-    def is_packing(self) -> bool:
-        return self.drive.is_packing
-
     def digests(self, partitions: Iterable[int]) -> Iterator[bytes]:
         first, partitions = self.drive.log.checked_view(), list(partitions)
         marks = self._change_marks(first, partitions)

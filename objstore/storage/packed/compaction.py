@@ -17,8 +17,6 @@ A step needs only as much free space as it then frees, and the log's reserve pro
 crash, a record may exist twice, and the later copy counts. A volume that is one filler is removed.
 """
 
-import os
-import shutil
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -28,7 +26,6 @@ from zlib import crc32
 from objstore.core.errors import LockTimeout
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.runtime.disk.bad_blocks import overwrite_bad_pages, read_around
-from objstore.storage.packed.head import witness_path
 from objstore.storage.packed.index import IndexDamaged, key_range
 from objstore.storage.packed.log import Log, Rebuilding
 from objstore.storage.packed.records import (
@@ -66,13 +63,12 @@ _LOCK = ".lock-compaction"
 
 
 class Compaction(NamedTuple):
-    """The maintenance of one log. With is_retiring, a log without live records is removed altogether.
+    """The maintenance of one log.
 
     quarantine: Takes the records of a key at some positions out of service. Without it, damage causes a rebuild.
     """
 
     log: Log
-    is_retiring: bool
     quarantine: Callable[[bytes, range], None] | None
 
     def step(self) -> bool:
@@ -118,8 +114,7 @@ class Compaction(NamedTuple):
             if self.log.view() is view:
                 self._erase(view, replaced)
             return True
-        is_retired = self.is_retiring and not view.partitions(0)
-        victims = self._victims(view, dead_bytes, hole_bytes, is_retired)
+        victims = self._victims(view, dead_bytes, hole_bytes)
         if ready := [
             volume for volume in victims if volume.number < min(checkpoint, view.head.checkpoint) >> OFFSET_BITS
         ]:
@@ -129,9 +124,6 @@ class Compaction(NamedTuple):
         elif victims or self._is_merge_due(view):
             with self.log.begin() as transaction:
                 self.log.merge(transaction.view)
-        elif is_retired:
-            self._remove_log()
-            return False
         else:
             self.log.keep_reserve(view)
             self.log.verify_index(view)
@@ -149,9 +141,7 @@ class Compaction(NamedTuple):
         wanted, reserved = self.log.reserve(view)
         return free_bytes - (wanted - reserved) < FULL_BELOW * total_bytes
 
-    def _victims(
-        self, view: LogView, dead_bytes: dict[int, int], hole_bytes: dict[int, int], is_retired: bool
-    ) -> list[Volume]:
+    def _victims(self, view: LogView, dead_bytes: dict[int, int], hole_bytes: dict[int, int]) -> list[Volume]:
         """Returns the volumes that are worth compacting, the most rewarding first."""
         active, share = (
             view.head.end >> OFFSET_BITS,
@@ -162,9 +152,9 @@ class Compaction(NamedTuple):
             size, dead = view.head.end & OFFSET_MASK if number == active else volume.size, dead_bytes.get(number, 0)
             holes = hole_bytes.get(number, 0)
             wasted, occupied = dead - holes, size - holes
-            if number < active and (is_retired or wasted >= share * occupied or dead >= SPARSE_SHARE * size):
+            if number < active and (wasted >= share * occupied or dead >= SPARSE_SHARE * size):
                 shares[volume] = wasted / max(occupied, 1)
-            elif number == active and size and (is_retired or wasted >= max(share * occupied, ACTIVE_DEAD_BYTES_MIN)):
+            elif number == active and size and (wasted >= max(share * occupied, ACTIVE_DEAD_BYTES_MIN)):
                 shares[volume] = -1.0
         return sorted(shares, key=lambda volume: -shares[volume])
 
@@ -277,21 +267,6 @@ class Compaction(NamedTuple):
             with view.mutex:
                 if unknown and not view.index.replaced_among(unknown).issuperset(unknown):
                     raise IndexDamaged(view.index.path, f"it lacks a record of {volume.name}")
-
-    def _remove_log(self) -> None:
-        """Removes the directory of a log whose only volume is empty."""
-        fs, directory = self.log.fs, self.log.directory
-        top, name = os.path.split(directory)
-        removed = f"{top}/.{name}.removed"
-        with self.log.begin() as transaction:
-            if transaction.view.head.end & OFFSET_MASK or len(read_manifest(fs, directory) or ()) != 1:
-                return
-            shutil.rmtree(removed, ignore_errors=True)
-            # The witness goes first, or the log would appear to be lost.
-            fs.unlink(witness_path(directory))
-            fs.sync_directory(os.path.dirname(witness_path(directory)))
-            fs.rename_durable(directory, removed)
-            shutil.rmtree(removed)
 
 
 def _keys_with_records(view: LogView, positions: range) -> Iterator[bytes]:

@@ -36,10 +36,7 @@ from objstore.wire.fragments import CommitResult, Fragment
 
 
 class PolicyDrive:
-    """The objects of one policy on one drive. Unless a method says otherwise, its caller must hold no lock.
-
-    is_packing: Whether small objects belong in the log. Otherwise every object belongs in files.
-    """
+    """The objects of one policy on one drive. Unless a method says otherwise, its caller must hold no lock."""
 
     def __init__(
         self,
@@ -49,7 +46,6 @@ class PolicyDrive:
         log: Log,
         files: DiskEngine,
         secrets: HashSecrets,
-        is_packing: bool,
     ) -> None:
         self.device = device
         self.policy_index = policy_index
@@ -60,10 +56,9 @@ class PolicyDrive:
         self.files = files
         self.places = files.places(device, policy_index)
         self.secrets = secrets
-        self.is_packing = is_packing
         self.aborts = AbortCensus(layout.temporary(policy_index))
         self.markers = layout.markers(self.fs, policy_index)
-        self.keys = DriveKeys(log, self.places, secrets, files.boot_time, self.markers)
+        self.keys = DriveKeys(log, self.places, secrets, self.markers)
 
     # Lookups
 

@@ -1,4 +1,4 @@
-"""The Engine that packs small objects, and leaves the others to the file engine."""
+"""The Engine that packs small objects, and keeps the others as files (storage/files/)."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
@@ -46,7 +46,6 @@ from objstore.storage.promises import Promise, WriteAdmission, unresolved_promis
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, no_horizon
 from objstore.storage.replicas import ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
-from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 from objstore.wire.entries import EntryPage, KeyHead
 from objstore.wire.fragments import CommitResult, Fragment
@@ -57,7 +56,6 @@ class PackedEngine:
     """The Engine for the drives of one node.
 
     part_power: Returns the partition power of a policy's ring, or None without a ring. Nothing is packed then.
-    is_packing: Whether small objects belong in the log. If not, the engine still reads it, but writes files.
     reserve: The free space that uploads may not use.
     reclaim_age_s: How long tombstones are kept.
     horizon: Returns the reclaim horizon (storage/reclaim.py).
@@ -73,7 +71,6 @@ class PackedEngine:
         clock: Clock,
         part_power: Callable[[int], int | None],
         *,
-        is_packing: bool = True,
         fs: Fs | None = None,
         reserve: Reserve = NO_RESERVE,
         reclaim_age_s: float = RECLAIM_AGE_S,
@@ -88,19 +85,17 @@ class PackedEngine:
         self._secrets = secrets
         self._clock = clock
         self._part_power = part_power
-        self._is_packing = is_packing
         self._reclaim_age_s = reclaim_age_s
         self._horizon = horizon
         self._idle_s = idle_s
         self._prepares_space = prepares_space
         self._files = DiskEngine(
             devices,
-            secrets,
             clock,
             fs=self.fs,
             reserve=reserve,
             reclaim_age_s=reclaim_age_s,
-            settings=settings,
+            settings=settings or WriteSettings(),
             other_records=self._records_locked,
             erasure_coded=erasure_coded,
             horizon=horizon,
@@ -124,7 +119,7 @@ class PackedEngine:
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
         drive = self.drive(address.device, address.policy_index)
         writer = PackedWriter(self, drive, address)
-        if not self._is_packing or (size_bytes or 0) > BODY_BYTES_MAX:
+        if (size_bytes or 0) > BODY_BYTES_MAX:
             writer.use_file(size_bytes)
         elif not address.may_use_reserve:
             self._files.free_space.check(drive.layout.path, size_bytes or 0)
@@ -134,7 +129,7 @@ class PackedEngine:
         return self._files.stage(address, size_bytes, token)
 
     def resume(self, address: ObjectAddress, staged: StagedBody) -> Writer:
-        if self._is_packing and staged.size <= BODY_BYTES_MAX:
+        if staged.size <= BODY_BYTES_MAX:
             # The copy may use the reserve, because the body has been admitted and its file is about to be removed.
             return self._files.resume(address, staged, partial(self.create, with_reserve(address), staged.size))
         writer = PackedWriter(self, self.drive(address.device, address.policy_index), address)
@@ -153,7 +148,7 @@ class PackedEngine:
         fragment: Fragment | None = None,
     ) -> None:
         drive, name = self.drive(address.device, address.policy_index), data_name(timestamp, fragment)
-        if self._is_packing and len(body) <= BODY_BYTES_MAX:
+        if len(body) <= BODY_BYTES_MAX:
             if not address.may_use_reserve:
                 self._files.free_space.take(drive.layout.path, len(body))
             if self._add(address, name, headers, bytes(body), crc, timestamp, order, fragment):
@@ -172,10 +167,7 @@ class PackedEngine:
     ) -> None:
         drive, name = self.drive(address.device, address.policy_index), meta_name(timestamp, content_type_timestamp)
         stored = posted_headers(timestamp, headers, content_type_timestamp)
-        with disk_errors(address.device):
-            # A POST follows its data even while unpacking, because the hashes of files ignore a POST without data.
-            may_pack = self._is_packing or drive.has_records(address)
-        if may_pack and self._add(address, name, stored, b"", 0, timestamp, order):
+        if self._add(address, name, stored, b"", 0, timestamp, order):
             return
         self._files.post(address, timestamp, headers, content_type_timestamp, order=order)
         drive.settle_after(address, name)
@@ -188,7 +180,7 @@ class PackedEngine:
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         drive, name = self.drive(address.device, address.policy_index), tombstone_name(timestamp)
-        if self._is_packing and self._add(address, name, {}, b"", 0, timestamp, order):
+        if self._add(address, name, {}, b"", 0, timestamp, order):
             return
         self._files.delete(address, timestamp, order=order)
         drive.settle_after(address, name)
@@ -226,8 +218,7 @@ class PackedEngine:
         self._remove(address, fragment.timestamp, fragment.index, is_damaged=False)
 
     def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
-        drive = self.drive(device, policy_index)
-        return PackedBatch(drive) if self._is_packing else nullcontext(SeparateWrites(self))
+        return PackedBatch(self.drive(device, policy_index))
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
         with self._promises_of(address) as store:
@@ -251,15 +242,15 @@ class PackedEngine:
     def _promises_of(self, address: ObjectAddress) -> AbstractContextManager[PackedBatch | DiskEngine]:
         drive = self.drive(address.device, address.policy_index)
         with disk_errors(address.device):
-            return PackedBatch(drive, logs_promises=False) if self._uses_log(drive.log) else nullcontext(self._files)
+            return PackedBatch(drive) if self._uses_log(drive.log) else nullcontext(self._files)
 
     def _uses_log(self, log: Log) -> bool:
-        return (self._is_packing and log.power() is not None) or log.view() is not None
+        return log.power() is not None or log.view() is not None
 
     def _admit_file(
         self, address: ObjectAddress, name: str, admission: WriteAdmission, live: Callable[[], LiveSet]
     ) -> Callable[[], None] | None:
-        """The FileCheck of the file engine."""
+        """The FileCheck of the files."""
         drive = self.drive(address.device, address.policy_index)
         admission, of_key = drive.keys.admit(address, name, admission, self._stored_promise, drive.log.view())
         admission.check(self._stored_promise(address), address.name, live)
@@ -297,7 +288,7 @@ class PackedEngine:
             return self.drive(null.device, null.policy_index).keys.page(null, below.ticks, reclaimable.ticks)
 
     def promise_key(self, null: ObjectAddress, timestamp: Timestamp, seen: KeyHead, touched: Timestamp) -> LatestEntry:
-        with PackedBatch(self.drive(null.device, null.policy_index), logs_promises=False) as batch:
+        with PackedBatch(self.drive(null.device, null.policy_index)) as batch:
             return batch.promise_key(null, timestamp, seen, touched)
 
     # Partitions
@@ -341,7 +332,7 @@ class PackedEngine:
 
     def maintain(self, device: str, policy_index: int) -> bool:
         drive = self.drive(device, policy_index)
-        compaction = Compaction(drive.log, is_retiring=not self._is_packing, quarantine=drive.quarantine_records)
+        compaction = Compaction(drive.log, drive.quarantine_records)
         return compaction.step() or remove_postponed(drive)
 
     def remove_postponed(self, device: str, policy_index: int) -> bool:
@@ -387,7 +378,7 @@ class PackedEngine:
             log = Log(
                 self.fs, self._clock, layout, policy_index, power, self._idle_s, prepares_space=self._prepares_space
             )
-            drive = PolicyDrive(device, policy_index, layout, log, self._files, self._secrets, self._is_packing)
+            drive = PolicyDrive(device, policy_index, layout, log, self._files, self._secrets)
             known = self._drives.setdefault((device, policy_index), (drive, GroupCommit(drive)))
         return known[0]
 
@@ -420,7 +411,7 @@ class PackedEngine:
 
     @contextmanager
     def _records_locked(self, address: ObjectAddress, is_promise: bool) -> Iterator[tuple[str, ...]]:
-        """Holds the log's lock while the file engine links a file or gives a promise. Yields the object's records."""
+        """Holds the log's lock while a file is linked or a promise is given. Yields the object's records."""
         log = self.drive(address.device, address.policy_index).log
         if not self._uses_log(log):
             yield ()

@@ -1,6 +1,6 @@
-"""Suffix hashes over both forms, which equal the file engine's for the same objects.
+"""Suffix hashes over both forms, which do not depend on the form of any object.
 
-Those of the records are computed from the index on every call, and never stored. As in the file engine, hashing also
+Those of the records are computed from the index on every call, and never stored. As with files, hashing also
 removes what is superseded or has reached the reclaim age.
 """
 

@@ -29,23 +29,20 @@ class PromiseChanges:
     def unresolved(self, address: ObjectAddress, now: BootTime) -> list[UnresolvedPromise]:
         return unresolved_promises(self.last(address), self._read(slot_of(address, EARLIER)), now)
 
-    def give(self, address: ObjectAddress, promise: Promise, replaced: Promise | None, *, is_logged: bool) -> None:
-        """Stores a promise. Raises Promised if `replaced`, which is the unresolved last one, still holds.
-
-        is_logged: Whether the promise is a record. Release 0.4 finds it only if it is a file.
-        """
+    def give(self, address: ObjectAddress, promise: Promise, replaced: Promise | None) -> None:
+        """Stores a promise. Raises Promised if `replaced`, which is the unresolved last one, still holds."""
         if replaced is not None:
             if replaced.blocks_others(BootTime(promise.boot, promise.given_s)):
                 # This also applies to an equal timestamp, which two proxies may both have chosen.
                 raise Promised(address.name, replaced.timestamp)
             if replaced.is_later_than(self._read(earlier := slot_of(address, EARLIER))):
-                self._change(earlier, replaced, is_logged)
+                self._change(earlier, replaced)
         self._transaction.note_promise()
         slot = slot_of(address)
-        if is_logged and self._is_new_part(address, promise) and self._files.create_unsynced(slot, promise):
+        if self._is_new_part(address, promise) and self._files.create_unsynced(slot, promise):
             self._known[slot] = promise
         else:
-            self._change(slot, promise, is_logged)
+            self._change(slot, promise)
 
     def _is_new_part(self, address: ObjectAddress, promise: Promise) -> bool:
         """Returns whether a promise is the first for a part of an upload, and so needs no sync (decision 85)."""
@@ -55,12 +52,12 @@ class PromiseChanges:
 
     def fulfil(self, address: ObjectAddress) -> None:
         """Removes the last promise, whose write the transaction has added."""
-        self._change(slot_of(address), None, False)
+        self._change(slot_of(address), None)
 
     def release(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         for slot in (slot_of(address, LAST), slot_of(address, EARLIER)):
             if (found := self._read(slot)) is not None and found.timestamp == timestamp:
-                self._change(slot, None, False)
+                self._change(slot, None)
 
     def write_files(self) -> None:
         for slot, is_file in self._is_in_file.items():
@@ -72,9 +69,10 @@ class PromiseChanges:
             self._known[slot] = self._files.read(slot, self._transaction.view.tail.promises)
         return self._known[slot]
 
-    def _change(self, slot: bytes, promise: Promise | None, is_logged: bool) -> None:
-        # A record in the tail would hide a change of the file.
-        is_logged = is_logged or slot in self._transaction.view.tail.promises or not self._is_in_file.get(slot, True)
+    def _change(self, slot: bytes, promise: Promise | None) -> None:
+        # A new promise is a record. So is a removal if a record in the tail would hide that of the file.
+        has_record = slot in self._transaction.view.tail.promises or not self._is_in_file.get(slot, True)
+        is_logged = promise is not None or has_record
         self._known[slot], self._is_in_file[slot] = promise, not is_logged
         if is_logged:
             self._transaction.add_promise(slot, b"" if promise is None else promise.encode(NAME_BYTES_MAX - 1))

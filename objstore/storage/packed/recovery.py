@@ -109,7 +109,7 @@ class Recovery:
                 PromiseFiles(self.fs, self.drive, self.policy_index).apply(promises)
                 head = self._begin_rebuild(head_file, min(volumes) << OFFSET_BITS, end)
         else:
-            # Promises of an earlier boot, or of the file engine, are not noted in the head.
+            # Promises of an earlier boot, or from before the log existed, are not noted in the head.
             promised_s = head.promised_s if is_used else self.now_s
             head = Head(head.epoch, end, checkpoint, promised_s, head.is_rebuilding)
         if not is_as_listed:

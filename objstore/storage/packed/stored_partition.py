@@ -17,16 +17,16 @@ from objstore.storage.files.stored_partition import FilePartition
 from objstore.storage.fragments import focused, parts_to_verify
 from objstore.storage.integrity import metadata_problem
 from objstore.storage.packed.bulk import BulkAccess, is_written_since
-from objstore.storage.packed.conversion import Conversion
 from objstore.storage.packed.objects import ObjectParts, consistently
 from objstore.storage.packed.rows import ENTRY, names_of
+from objstore.storage.packed.small_files import SmallFiles
 from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectReplica, OpenReplica, replica_of
 from objstore.storage.resolve import LiveSet, resolve
 from objstore.wire.fragments import Fragment
 
 
 class PackedPartition:
-    """One partition. `files` is the file engine's handle for it."""
+    """One partition. `files` is the handle for its directory."""
 
     def __init__(self, bulk: BulkAccess, partition: str, files: FilePartition) -> None:
         self._bulk = bulk
@@ -35,7 +35,7 @@ class PackedPartition:
         self._files = files
         self._listed: tuple[object, dict[str, dict[str, bytes]]] | None = None
         self._has_removed = False
-        self._conversion: Conversion | None = None
+        self._small_files: SmallFiles | None = None
 
     # Replication
 
@@ -118,10 +118,10 @@ class PackedPartition:
         recent = {key.hex() for key, row in rows.items() if is_written_since(row, since_ns)}
         return iter(sorted(recent.union(self._files.changed_since(since_ns))))
 
-    def convert(self, limit: int) -> int:
-        self._conversion = self._conversion or Conversion(self._drive, self._partition)
-        moved = self._conversion.step(limit)
-        if not moved and self._drive.is_packing:
+    def pack_files(self, limit: int) -> int:
+        self._small_files = self._small_files or SmallFiles(self._drive, self._partition)
+        moved = self._small_files.step(limit)
+        if not moved:
             with suppress(LockTimeout), self.replicating(0.0):
                 self._files.remove_if_empty()
         return moved

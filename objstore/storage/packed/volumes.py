@@ -15,7 +15,6 @@ from functools import partial
 from typing import NamedTuple
 from zlib import crc32
 
-from objstore.runtime.disk import presence
 from objstore.runtime.disk.bad_blocks import content_around, read_around
 from objstore.runtime.disk.finalizers import finalize
 from objstore.runtime.disk.fs import Fs
@@ -24,10 +23,7 @@ from objstore.storage.packed.records import CHECKED_FROM, ERASED, HEADER, HEADER
 MANIFEST = "manifest"
 VERSION = 1
 ENTRIES_MARK = "00000000-0000000000000000.v2"
-"""An empty file in a log that has had entries. Release 0.4 would quarantine those, and refuses the log by this name.
-
-The manifest lists it too, because a proxy that reads a local drive does not list the directory.
-"""
+"""An empty file that some logs have and list in their manifest. It is no volume, and is ignored."""
 GAP = 0
 """The kind that a scan reports for bytes in which no record begins."""
 
@@ -92,19 +88,8 @@ def read_manifest(fs: Fs, directory: str) -> dict[int, Volume] | None:
 
 def write_manifest(fs: Fs, directory: str, volumes: Iterable[Volume]) -> None:
     """Durably replaces the manifest. This also makes the directory entries of new volumes durable."""
-    mark = f"{ENTRIES_MARK} 0\n" if presence.exists(f"{directory}/{ENTRIES_MARK}") else ""
-    lines = (mark + "".join(f"{volume.name} {volume.size}\n" for volume in sorted(volumes))).encode()
+    lines = "".join(f"{volume.name} {volume.size}\n" for volume in sorted(volumes)).encode()
     fs.replace_file(f"{directory}/{MANIFEST}", lines + b"crc32 %08x\n" % crc32(lines))
-
-
-def note_entries(fs: Fs, directory: str) -> None:
-    """Durably creates and lists ENTRIES_MARK, unless that has been done. The caller holds the log's lock."""
-    if not presence.exists(f"{directory}/{ENTRIES_MARK}"):
-        os.close(fs.open_new(f"{directory}/{ENTRIES_MARK}", 0o644))
-        fs.sync_directory(directory)
-    is_listed = (fs.content(f"{directory}/{MANIFEST}") or b"").startswith(ENTRIES_MARK.encode())
-    if not is_listed and (listed := read_manifest(fs, directory)) is not None:
-        write_manifest(fs, directory, listed.values())
 
 
 def present_volumes(directory: str) -> dict[int, Volume]:

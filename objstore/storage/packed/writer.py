@@ -32,7 +32,7 @@ class PackedWriter:
         return self.continue_in(self._drive.files.create(self._address, size_bytes))
 
     def continue_in(self, file: Writer) -> Writer:
-        """Continues the upload in one of the file engine."""
+        """Continues the upload in one that writes a file."""
         self._file = self._resources.enter_context(file)
         return self._file
 

@@ -1,6 +1,6 @@
 """Backfill: a stale replica requests all data from another replica. Pure.
 
-This is an extension, and applies to objects, containers and accounts.
+It applies to objects, containers and accounts.
 
     > REPLICATE /device/partition                            the first of the partitions
     > Content-Type: application/x-objstore-catch-up
@@ -13,14 +13,14 @@ This is an extension, and applies to objects, containers and accounts.
 
 A partition is omitted if it takes longer than one response may, in which case the replicators continue with it, or if
 the server's ring does not yet list the requester as a primary or has another power. The requester then repeats the
-request. Swift's servers and earlier releases mistake it for another request, and respond without this Content-Type.
+request.
 
 If the time ends within the first partition of databases, the response names the last one that has been pushed. The
 requester repeats that header, and the server continues after it, in the order of the hashes.
 
     < X-Objstore-After: <hash>
 
-An incomplete replica of a database (db/damage.py) requests only that database. Release 0.5 sends the whole partition.
+An incomplete replica of a database (db/damage.py) requests only that database.
 
     > X-Objstore-Database: <hash>
 
@@ -73,8 +73,8 @@ def parse_request(header: Header, body: bytes) -> tuple[int, list[int]]:
     return devices[0], [int(name) for name in names]
 
 
-def confirmed(wanted: Collection[int], headers: Mapping[str, str], body: bytes) -> frozenset[int] | None:
-    """Returns the partitions that a 200 response confirms, or None if the server does not support backfill."""
+def confirmed(wanted: Collection[int], headers: Mapping[str, str], body: bytes) -> frozenset[int]:
+    """Returns the partitions that a response confirms, which are none unless it has CONTENT_TYPE."""
     if headers.get("content-type") != CONTENT_TYPE:
-        return None
+        return frozenset()
     return frozenset(int(name) for name in body.split() if name.isdigit() and len(name) < 11) & frozenset(wanted)

@@ -1,6 +1,6 @@
 """Change tokens on the wire: the check whether partitions have changed since they were last compared.
 
-This is an extension, and applies to objects, containers and accounts. A REPLICATE that compares a partition or a
+It applies to objects, containers and accounts. A REPLICATE that compares a partition or a
 database (replicate_objects.py, replicate_database.py) can request the change token of the peer's partition:
 
     > X-Backend-Objstore-Stamp: yes
@@ -15,9 +15,6 @@ A replicator that has cached the tokens of many partitions then checks them all 
 
     < 204                                                    all tokens are unchanged
     < 200, the same Content-Type                             the current tokens of these partitions, 16 bytes each
-
-A server that provides no tokens never gets this request. A server that has stopped providing them mistakes it for a
-request about the first partition. Its response then contains no tokens, and all partitions are compared.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

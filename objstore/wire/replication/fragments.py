@@ -1,7 +1,6 @@
 """The requests with which a reconstructor surveys and reads the other members of an erasure-coded partition. Pure.
 
-All are extensions of REPLICATE, and differ in their Content-Type, which the response repeats. Swift's servers mistake
-them for a request for suffix hashes, and respond with another Content-Type.
+All are forms of REPLICATE, and differ in their Content-Type, which the response repeats.
 
     > REPLICATE /device/partition                            the first of the partitions
     > Content-Type: application/x-objstore-fragment-summaries
@@ -23,7 +22,6 @@ them for a request for suffix hashes, and respond with another Content-Type.
 
 import struct
 from collections.abc import Iterable, Mapping, Sequence
-from hashlib import blake2b
 from typing import NamedTuple
 
 from objstore.core.change_tokens import TOKEN_BYTES
@@ -55,8 +53,7 @@ class FragmentSummary(NamedTuple):
     """The summary of one member of a partition.
 
     token: Its change token from before the digest was computed.
-    digest: Equal on all members that have the same versions in the same state, each with its own index. The
-    digest of an engine that packs ignores the indexes.
+    digest: Equal on all members that have the same versions in the same state. It ignores their indexes.
     is_in_sync: Whether the member counted towards quorums both before and after that.
     knows_requester: Whether every process of its node regards the requesting drive as a primary.
     """
@@ -78,12 +75,6 @@ def without_index(suffix_hash: str, index: int) -> str:
     """Returns a suffix hash in the form that is equal on all members, given the index that the member should have."""
     digests = split_digest(suffix_hash)
     return " ".join((digests.pop(None, ""), digests.pop(index, ""), *(f"{i}:{digests[i]}" for i in digests)))
-
-
-def digest_of(suffix_hashes: Mapping[str, str], index: int) -> bytes:
-    """Returns the digest of a partition with these suffix hashes."""
-    text = "".join([suffix + without_index(digest, index) for suffix, digest in sorted(suffix_hashes.items())])
-    return blake2b(text.encode(), digest_size=_DIGEST_BYTES).digest()
 
 
 def encode_slots(indexes: Mapping[int, int]) -> bytes:

@@ -9,8 +9,6 @@ An object server also reports its damage markers (storage/losses.py). An account
 
     < 200, the same Content-Type
     < a LossReport as JSON
-
-Swift's servers and earlier releases mistake it for another request, and respond without this Content-Type.
 """
 
 import json

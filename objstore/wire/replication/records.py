@@ -1,7 +1,6 @@
-"""Records: an extension of SSYNC (ssync.py) that transfers many small objects of many partitions. Pure.
+"""Records: the form of SSYNC (ssync.py) that transfers many small objects of many partitions. Pure.
 
-    > X-Backend-Objstore-Records: yes         in the request head
-    < X-Backend-Objstore-Records: yes         in the response head; without it, the session is an ordinary one
+    > X-Backend-Objstore-Records: yes         in the request head, unless the session confirms or is urgent
     < :READY: or :BUSY:                       :BUSY: ends the session
 
     > :MISSING_CHECK: START

@@ -3,20 +3,19 @@
     > REPLICATE /device/partition
     > X-Backend-Storage-Policy-Index: 0
 
-    < 200, a pickle: {suffix: digest}                      {} if the server has nothing of the partition
-    < 200, a pickle: {suffix: {index or None: digest}}     the same on an erasure-coded policy
+    < 200, JSON: {suffix: digest}                          {} if the server has nothing of the partition
 
     > REPLICATE /device/partition/<suffix>-<suffix>…       rsync has copied files into these suffixes, so the server
-    < 200, a pickle: None                                  must recompute their digests
+    < 200                                                  must recompute their digests
 
-A suffix has three hexadecimal digits, and a digest has 32. Responses are parsed by the restricted unpickler. See also
-change_tokens.py.
+A suffix has three hexadecimal digits, and a digest has 32. With fragments, it combines one for each index
+(wire.fragments.join_digest). See also change_tokens.py.
 """
 
+import json
 import re
 from collections.abc import Sequence
 
-from objstore.core import pickles
 from objstore.wire.fragments import join_digest, split_digest
 
 SUFFIXES_PER_REQUEST = 1000
@@ -24,7 +23,6 @@ SUFFIXES_PER_REQUEST = 1000
 RESPONSE_BYTES = 4 << 20
 """All 4096 suffixes take 256 KiB, and about as much again for each fragment index."""
 _SUFFIX = re.compile(r"[0-9a-f]{3}\Z")
-_DIGEST = re.compile(r"[0-9a-f]{32}\Z")
 
 
 def path(partition: str, suffixes: Sequence[str] = ()) -> str:
@@ -37,22 +35,21 @@ def suffixes_in(text: str) -> list[str]:
     return [suffix for suffix in text.split("-") if _SUFFIX.match(suffix)]
 
 
-def encode(digests: dict[str, str] | None, *, is_erasure_coded: bool = False) -> bytes:
-    if is_erasure_coded and digests:
-        return pickles.dumps({suffix: split_digest(text) for suffix, text in digests.items()})
-    return pickles.dumps(digests)
+def encode(digests: dict[str, str]) -> bytes:
+    return json.dumps(digests, separators=(",", ":")).encode()
 
 
-def decode(body: bytes, *, is_erasure_coded: bool = False) -> dict[str, str]:
-    """Returns the digests by suffix, those of fragments as join_digest() does. Raises ValueError for other content."""
-    value = pickles.loads(body, encoding="latin-1")
+def decode(body: bytes) -> dict[str, str]:
+    """Returns the digests by suffix. Raises ValueError for other content."""
+    try:
+        value = json.loads(body)
+    except RecursionError:
+        raise ValueError("suffix hashes are not nested") from None
     if not isinstance(value, dict):
         raise ValueError(f"suffix hashes are a mapping, not {type(value).__name__}")
     for suffix, digest in value.items():
-        if not (isinstance(suffix, str) and _SUFFIX.match(suffix)):
+        if not _SUFFIX.match(suffix):
             raise ValueError(f"not a suffix: {suffix!r:.80}")
-        if is_erasure_coded and isinstance(digest, dict):
-            value[suffix] = join_digest(digest)
-        elif not (isinstance(digest, str) and _DIGEST.match(digest)):
+        if not (isinstance(digest, str) and digest and join_digest(split_digest(digest)) == digest):
             raise ValueError(f"not the hash of suffix {suffix}: {digest!r:.80}")
     return value

@@ -5,18 +5,17 @@ Both bodies are chunked and flow at the same time. Lines end with CRLF.
     > SSYNC /device/partition
     > X-Backend-Storage-Policy-Index: 0
     > X-Backend-Ssync-Frag-Index: 2                    on an erasure-coded policy: the index of the offered fragments
-    > X-Backend-Objstore-Confirm: yes                  extension: the sender will delete its copy after a success
-    > X-Backend-Objstore-Urgent: yes                   extension: a client is waiting for the one offered object
+    > X-Backend-Objstore-Confirm: yes                  the sender will delete its copy after a success
+    > X-Backend-Objstore-Urgent: yes                   a client is waiting for the one offered object
 
     < 200, and an empty line at once
-    < X-Backend-Accept-No-Commit: True               erasure-coded fragments may arrive without their commit
 
     > :MISSING_CHECK: START
     > <hash> <timestamp>[ m:<delta>[,t:<delta>]]       an Offer for each object
     > :MISSING_CHECK: END
 
     < :MISSING_CHECK: START
-    < <hash> d, m or dm                                WantedParts for each missing object; an empty line if none is
+    < <hash> d, m or dm                                WantedParts for each missing object
     < :MISSING_CHECK: END
 
     > :UPDATES: START
@@ -34,8 +33,8 @@ and checksum, and have been synced. An urgent request does not queue behind repl
 
 An offer's first timestamp is that of the data or the tombstone. m: is that of the metadata and t: that of the content
 type, if a POST has changed them since. These two are differences from the first, in signed hexadecimal ticks of 10 µs,
-with any offset appended as __<hex>. durable:False offers a prepared fragment. The extension i:<index> overrides the
-fragment index of the session, and deleted:True marks a tombstone. Other keys are ignored.
+with any offset appended as __<hex>. durable:False offers a prepared fragment. i:<index> overrides the fragment index of
+the session, and deleted:True marks a tombstone. Other keys are ignored.
 
 If the receiver cannot parse the request, it sends `:ERROR: <status> '<text>'` and closes the connection. It ends the
 same way, after processing all other objects, if one object could not be stored, so that a sender that deletes its own
@@ -58,7 +57,6 @@ METHOD = "SSYNC"
 MISSING_START, MISSING_END = ":MISSING_CHECK: START", ":MISSING_CHECK: END"
 UPDATES_START, UPDATES_END = ":UPDATES: START", ":UPDATES: END"
 ERROR = ":ERROR:"
-TAKES_NO_COMMIT = "x-backend-accept-no-commit"
 
 OFFER_BYTES = 1024
 """The longest offer that is accepted. A real one has about 100 bytes."""
@@ -69,7 +67,7 @@ HEADERS_BYTES = 1 << 20
 
 _OFFER = re.compile(r"([0-9a-f]{32}) ([0-9]{10}\.[0-9]{5}(?:_[0-9a-f]{1,16})?)(?: (\S+))?")
 _DELTA = re.compile(r"(-?[0-9a-f]{1,16})(?:__([0-9a-f]{1,16}))?")
-_WANTED = re.compile(r"([0-9a-f]{32}) (d?m?)")
+_WANTED = re.compile(r"([0-9a-f]{32}) (dm?|m)")
 _METHODS = ("PUT", "POST", "DELETE")
 _HEADER = re.compile(rf"({FIELD_NAME.pattern}):[ \t]*([^\0\r\n]*?)[ \t]*")
 _PATH = re.compile(r"/[\x21-\x7e\x80-\xff]+")
@@ -110,7 +108,7 @@ class Offer(NamedTuple):
 
     is_committed: False for a fragment that is only prepared.
     index: The index of a fragment, or None if it is that of the session.
-    is_deleted: The offer is a tombstone. Senders of other releases never say so.
+    is_deleted: The offer is a tombstone.
     """
 
     hash_hex: str
@@ -166,12 +164,12 @@ class WantedParts(NamedTuple):
 
     @classmethod
     def parse(cls, line: str) -> WantedParts:
-        """Parses a line, in which the absence of letters means the data. Raises BadLine."""
+        """Parses a line. Raises BadLine."""
         matched = _WANTED.fullmatch(line)
         if matched is None:
             raise BadLine(f"not a wanted object: {line[:80]!r}")
         letters = matched[2]
-        return cls(matched[1], "d" in letters or not letters, "m" in letters)
+        return cls(matched[1], "d" in letters, "m" in letters)
 
 
 class Subrequest(NamedTuple):
@@ -216,7 +214,7 @@ def encode_head(method: str, name: str, headers: Mapping[str, str]) -> bytes:
     head = "\r\n".join([*lines, "", ""])
     try:
         return head.encode("latin-1")
-    except UnicodeEncodeError:  # Another release has stored the metadata as text rather than as a WSGI string.
+    except UnicodeEncodeError:  # The metadata of an old file may be text rather than as a WSGI string.
         return head.encode("utf-8", "surrogateescape")
 
 

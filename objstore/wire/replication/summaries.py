@@ -1,6 +1,6 @@
 """Partition summaries, with which a replicator compares many partitions of objects in one request. Pure.
 
-This is an extension. Writes touch all partitions and nearly always reach all their replicas. Confirming that with one
+Writes touch all partitions and nearly always reach all their replicas. Confirming that with one
 REPLICATE per partition (replicate_objects.py) would cost as much as the writes did.
 
     > REPLICATE /device/partition                            the first of the partitions
@@ -11,10 +11,8 @@ REPLICATE per partition (replicate_objects.py) would cost as much as the writes 
     < 32 bytes each                                          the change token (change_tokens.py) and the BLAKE2b of the
                                                              suffix hashes; only the first few if hashing is slow
 
-Other servers mistake this for a request about the first partition, and respond with another Content-Type.
-
-With PACKED_CONTENT_TYPE, the request names up to PACKED_PARTITIONS_MAX partitions, and the digests are those of an
-engine that packs (storage/packing.py). A server whose engine does not pack responds with no summaries.
+With PACKED_CONTENT_TYPE, the request names up to PACKED_PARTITIONS_MAX partitions, and the digests are those of
+storage/packing.py. They need no suffix hashes, but differ between replicas that have an object in different forms.
 """
 
 import struct

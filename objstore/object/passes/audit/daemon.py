@@ -236,7 +236,6 @@ class ObjectAuditor(Pass[AuditorJob]):
     def _audit_extent(self, job: ExtentAuditJob, counts: Counter[str]) -> None:
         try:
             packed = self._engines[job.policy_index].packed(job.device, job.policy_index)
-            assert packed is not None, "only an engine that packs has extents"
             self._wait(job.device, AuditMode.ALL)
             found = self._threads.run(job.device, packed.objects_in, job.extent)
             addresses = [ObjectAddress(job.device, partition, job.policy_index, "", each) for partition, each in found]

@@ -117,7 +117,7 @@ class PolicyScans:
         if self.cycle is not None:
             self.cycle.note_scan(scan, is_finished=is_empty)
             if is_resumed and not self.cycle.is_resumed:
-                self.cycle.note_gap()  # An earlier release or Swift began this scan at an unknown time.
+                self.cycle.note_gap()  # The scan began at an unknown time.
 
     def _partition_jobs(self, mode: AuditMode, window: AuditWindow) -> Iterator[AuditorJob]:
         partitions, problem = self._partitions.get(mode, ([], ""))

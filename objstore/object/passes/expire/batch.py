@@ -9,10 +9,10 @@ guarded (authz/removal.py) or sharded by Swift, and all primaries of an object r
 3. The rows go to the primaries of the container, or of each shard, in one UPDATE, which a quorum must accept.
 4. Only then may the caller remove the entries.
 
-Requests about many objects are combined into one if the server supports that (peers/batch_client.py), because the HTTP
-overhead of each exceeds its work on both sides. The DELETEs of a packed policy are records of write batches. Objects
-with any other response are left to the proxy, which handles handoffs and deferred updates. A crash after step 2 leaves
-entries whose objects have that step's tombstone, and the next pass sends their rows.
+Requests about many objects are combined into one (peers/batch_client.py), because the HTTP overhead of each exceeds its
+work on both sides. The DELETEs are records of write batches. Objects with any other response are left to the proxy,
+which handles handoffs and deferred updates. A crash after step 2 leaves entries whose objects have that step's
+tombstone, and the next pass sends their rows.
 
 See doc/formats/objects.md and doc/formats/servers.md.
 """
@@ -75,7 +75,7 @@ class BatchExpirer:
 
     ring: Returns a policy's ring, or None for an unknown policy.
     reclaim_age_s: The expirer's reclaim_age.
-    records: Sends the DELETEs of packed policies in write batches.
+    records: Sends the DELETEs in write batches.
     shards: Finds the shards of a container. Without it, their root gets the rows and forwards them.
     """
 

@@ -371,9 +371,9 @@ class ObjectExpirer(Pass[ExpireJob]):
             policy = info.policy_index
             self._sharded.add(names)
         is_special = is_guarded(*names, info) or NOTIFICATIONS in info.sysmeta or info.is_moving
-        is_batched = not (is_special or info.has_snapshots or info.has_entries or info.conversion)
-        is_unknown = is_unavailable(info) or info.conversion is not None  # Its keys then have different formats.
-        return _Home(policy if is_batched else None, info.has_entries, is_unknown, now_s)
+        is_batched = not (is_special or info.has_snapshots or info.has_versions)
+        is_unknown = is_unavailable(info) or info.has_links
+        return _Home(policy if is_batched else None, info.has_versions, is_unknown, now_s)
 
     # Single objects
 
@@ -440,7 +440,7 @@ def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer
     calls = direct_client(current_identity(), unresponsive=RecentTimeouts(surroundings.clock.monotonic))
     queue = QueueRows(calls, lambda: containers.current, cluster.secrets)
     rings = ObjectRings(cluster.swift_dir, cluster.policies)
-    records = RecordDeletes(calls, {policy.index for policy in cluster.policies if policy.has_write_batches})
+    records = RecordDeletes(calls)
     shards = ShardLookup(calls, lambda: containers.current, cluster.secrets)
     together = BatchExpirer(
         BatchClient(calls), rings.current, cluster.secrets, queue, settings.reclaim_age, records, shards

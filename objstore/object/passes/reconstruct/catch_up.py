@@ -27,8 +27,6 @@ from objstore.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary
 
 AWAITED_S = 600.0
 _log = logging.getLogger("objstore.object-reconstructor")
-_OF_SWIFT = FragmentSummary(b"", b"", is_in_sync=True, knows_requester=True)
-"""A Swift server gives no guarantee, and the cluster's guarantees exclude it."""
 
 Summaries = Mapping[int, FragmentSummary]
 """The summaries of one partition, by the drive IDs of the members that count."""
@@ -95,7 +93,7 @@ class CatchUpCheck:
         differing = set()
         for partition, found in responses.items():
             digests = {each.digest for each in found.values()}
-            if len(found) >= needed and len(digests) == 1 and digests.isdisjoint([b"", own[partition].digest]):
+            if len(found) >= needed and len(digests) == 1 and own[partition].digest not in digests:
                 differing.add(partition)
         empty = self.transfers.threads.run(local.device, _empty, local, differing) if differing else set()
         since = {each: self._awaited_s.pop((local.device, each), now_s) for each in responses}
@@ -111,7 +109,7 @@ class CatchUpCheck:
                 _log.warning("backfill: %s", response.reason)
                 continue
             for partition, nodes in members.items():
-                summary = _OF_SWIFT if response is None else response.get(partition)
+                summary = response.get(partition)
                 if summary is not None and summary.knows_requester and any(node.id == number for node in nodes):
                     found[partition][number] = summary
         return dict(found)

@@ -1,7 +1,7 @@
 """The inspection of a drive's recent writes, which finds what equal digests cannot reveal.
 
 All members of a partition may have the same version prepared, if its proxy has died before the first commit. And the
-digests of an engine that packs ignore fragment indexes. A partition is therefore cached as in sync only after its drive
+digests of partitions ignore fragment indexes. A partition is therefore cached as in sync only after its drive
 has inspected the objects that have changed since the last inspection that found nothing.
 """
 

@@ -15,9 +15,7 @@ from objstore.replication.fragments.plan import index_of
 from objstore.replication.fragments.survey import NONE_KNOWN, KnownMembers
 from objstore.ring.model import ReplicaLocation
 from objstore.storage.packing import EMPTY_DIGEST
-from objstore.wire.replication.fragments import FragmentSummary, digest_of
-
-_EMPTY = EMPTY_DIGEST, digest_of({}, 0)
+from objstore.wire.replication.fragments import FragmentSummary
 
 
 def known_members(own: FragmentSummary, others: Mapping[int, FragmentSummary]) -> KnownMembers:
@@ -25,7 +23,7 @@ def known_members(own: FragmentSummary, others: Mapping[int, FragmentSummary]) -
     differing = {number: each for number, each in others.items() if each.digest != own.digest}
     if not differing or any(each.is_in_sync for each in differing.values()):
         return NONE_KNOWN
-    empty = frozenset(number for number, each in differing.items() if each.digest in _EMPTY)
+    empty = frozenset(number for number, each in differing.items() if each.digest == EMPTY_DIGEST)
     return KnownMembers(frozenset(others.keys() - differing.keys()), empty)
 
 

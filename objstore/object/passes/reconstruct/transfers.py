@@ -62,7 +62,7 @@ class FragmentTransfers:
 
     def summaries(
         self, policy_index: int, own: int, members: Mapping[int, Sequence[ReplicaLocation]]
-    ) -> dict[int, Mapping[int, FragmentSummary] | NodeFailure | None]:
+    ) -> dict[int, Mapping[int, FragmentSummary] | NodeFailure]:
         """Asks each other member about all the partitions that it shares with the drive whose ID is `own`.
 
         members: The members by partition.
@@ -74,12 +74,12 @@ class FragmentTransfers:
                 if node.id != own:
                     shared.setdefault(node.id, (node, {}))[1][partition] = index_of(node)
 
-        def ask(node: ReplicaLocation, indexes: dict[int, int]) -> Mapping[int, FragmentSummary] | NodeFailure | None:
+        def ask(node: ReplicaLocation, indexes: dict[int, int]) -> Mapping[int, FragmentSummary] | NodeFailure:
             found: dict[int, FragmentSummary] = {}
             # A response ends when the member's time is up.
             while left := _following(indexes, found):
                 more = self.absences.call(node, partial(self.calls.summaries, node, policy_index, left, own))
-                if not isinstance(more, dict):
+                if isinstance(more, NodeFailure):
                     return more
                 if not more:
                     break

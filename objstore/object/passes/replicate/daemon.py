@@ -2,14 +2,14 @@
 
 The basic job is one partition of one policy on one drive. A primary compares suffix hashes with the other primaries,
 and pushes what they lack. Partitions that are cached as in sync share one job, which checks their change tokens with
-each peer (replication/in_sync_cache.py). Changed partitions first go through a digest exchange, many per job, and only
-those that differ are compared individually (replication/objects/digest_exchange.py). A drive that packs small objects
-first compares and pushes those in bulk (packed.py), which usually leaves nothing for these steps. A handoff pushes
-everything to all primaries and then removes its own replica (handoff.py).
+each peer (replication/in_sync_cache.py). Changed partitions are first compared and pushed in bulk (packed.py), which
+usually leaves nothing. The rest go through a digest exchange, many per job, and only those that still differ are
+compared individually (replication/objects/digest_exchange.py). A handoff pushes everything to all primaries and then
+removes its own replica (handoff.py).
 
 The source of a moving replica (ring/moves.py) acts as a primary until the ring no longer lists the move. Of an
 erasure-coded policy, the replicator only maintains the engine and follows the partition power (relink.py),
- and leaves the fragments to the reconstructor.
+and leaves the fragments to the reconstructor.
 
 A crash at any point leaves too many replicas, never too few. Digests decide only what is compared, never what is
 removed. See doc/formats/replication.md.
@@ -76,7 +76,6 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Engines
-from objstore.storage.packing import packing
 from objstore.wire.replication.summaries import PACKED_PARTITIONS_MAX, PARTITIONS_MAX, PartitionSummary
 
 _log = logging.getLogger("objstore.object-replicator")
@@ -236,7 +235,7 @@ class ObjectReplicator(Pass[ReplicateJob]):
 
     def _maintenance_jobs(self, scope: PassScope, devices: Sequence[str]) -> Iterator[MaintenanceJob]:
         for policy in self.policies:
-            if scope.partitions is None and scope.has_policy(policy.index) and policy.has_packed_objects:
+            if scope.partitions is None and scope.has_policy(policy.index):
                 for device in devices:
                     yield MaintenanceJob(f"{place(device, policy.index)}: maintenance", device, policy.index)
 
@@ -255,11 +254,10 @@ class ObjectReplicator(Pass[ReplicateJob]):
         if equal:
             yield ObjectTokenCheckJob(f"{place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
         self.random.shuffle(others)
-        is_packing = self._is_packing(device, policy_index)
         to_exchange, handoffs = [], []
         for partition in others:
             is_primary = self._peers(device, ring, partition) is not None
-            if is_packing and not is_primary and partition < ring.partition_count:
+            if not is_primary and partition < ring.partition_count:
                 handoffs.append(partition)
             elif partition in overlooked or not is_primary:
                 yield _partition_job(device, policy_index, partition, overlooked.get(partition, ()))
@@ -270,20 +268,11 @@ class ObjectReplicator(Pass[ReplicateJob]):
         yield from self._comparison_jobs(device, policy_index, to_exchange)
 
     def _comparison_jobs(self, device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[ReplicateJob]:
-        if not self._is_packing(device, policy_index):
-            yield from _digest_jobs(device, policy_index, partitions)
-            return
         # Adjacent partitions are adjacent in the index, so only the groups are shuffled.
         adjacent = list(groups(sorted(partitions), PACKED_PARTITIONS_MAX))
         self.random.shuffle(adjacent)
         for some in adjacent:
             yield PackedPrimariesJob(f"{place(device, policy_index)}: packed {some[0]}", device, policy_index, some)
-
-    def _is_packing(self, device: str, policy_index: int) -> bool:
-        try:
-            return packing(self.engines[policy_index].packed(device, policy_index)) is not None
-        except DeviceUnavailable:
-            return False  # The drive's jobs report this.
 
     def _peers(self, device: str, ring: Ring, partition: int) -> Sequence[ReplicaLocation] | None:
         """Returns the other primaries, or None if the drive is not a primary."""

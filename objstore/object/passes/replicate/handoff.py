@@ -81,7 +81,7 @@ class Handoff:
             old = threads.run(device, engine.overlooked, *where)
             threads.run(device, partial(engine.hashes, *where, old.suffixes, relist=True))
             for batch in self._batches(partition):
-                self._revert_batch(partition, primaries, batch, confirmations_needed(len(primaries), handoff_delete))
+                self._revert_batch(primaries, batch, confirmations_needed(len(primaries), handoff_delete))
             if not counts[FAILURES]:
                 is_removed = threads.run(device, partition.remove_if_empty)
                 # A partition that had only packed objects has no directory to remove.
@@ -89,25 +89,23 @@ class Handoff:
                 counts["partitions_removed"] += is_removed
 
     @property
-    def _packed(self) -> PackedObjects | None:
+    def _packed(self) -> PackedObjects:
         return self.transfers.engines[self.subject.policy_index].packed(self.device, self.subject.policy_index)
 
     def _batches(self, partition: StoredPartition) -> Iterator[list[ObjectReplica]]:
         """Lazily yields the packed objects, and then the others."""
         packed, threads = self._packed, self.transfers.threads
-        replicas = [] if packed is None else threads.run(self.device, packed.inventory, self.subject.partition)
+        replicas = threads.run(self.device, packed.inventory, self.subject.partition)
         for first in range(0, len(replicas), CONFIRMED_AT_ONCE):
             yield replicas[first : first + CONFIRMED_AT_ONCE]
-        if packed is not None and threads.run(self.device, packed.is_all_packed, self.subject.partition):
+        if threads.run(self.device, packed.is_all_packed, self.subject.partition):
             return
         seen = {replica.hash_hex for replica in replicas}
         found = inventories(threads, self.device, partition, threads.run(self.device, partition.suffixes))
         others = ((suffix, [each for each in listed if each.hash_hex not in seen]) for suffix, listed in found)
         yield from batches(others, CONFIRMED_AT_ONCE)
 
-    def _revert_batch(
-        self, partition: StoredPartition, primaries: Sequence[ReplicaLocation], batch: list[ObjectReplica], needed: int
-    ) -> None:
+    def _revert_batch(self, primaries: Sequence[ReplicaLocation], batch: list[ObjectReplica], needed: int) -> None:
         confirmed = []
         for node in primaries:
             absent = self.absences.of(node)
@@ -119,12 +117,10 @@ class Handoff:
             self.note(delivery)
             confirmed.append(delivery.confirmed)
         if by_suffix := removable(batch, confirmed, needed):
-            self.counts["remove"] += self.transfers.threads.run(self.device, self._remove, partition, by_suffix)
+            self.counts["remove"] += self.transfers.threads.run(self.device, self._remove, by_suffix)
 
-    def _remove(self, partition: StoredPartition, by_suffix: Mapping[str, list[ObjectReplica]]) -> int:
+    def _remove(self, by_suffix: Mapping[str, list[ObjectReplica]]) -> int:
         """Removes confirmed objects, in a native thread. Recent writes whose container update is not yet safe wait for
         the next pass."""
-        since_ns = partial(unsafe_since, self.fs, self.drive, boot_id())
-        if (packed := self._packed) is not None:
-            return packed.remove_confirmed(self.subject.partition, list(chain(*by_suffix.values())), since_ns())
-        return sum(partition.remove_confirmed(suffix, replicas, since_ns()) for suffix, replicas in by_suffix.items())
+        since_ns = unsafe_since(self.fs, self.drive, boot_id())
+        return self._packed.remove_confirmed(self.subject.partition, list(chain(*by_suffix.values())), since_ns)

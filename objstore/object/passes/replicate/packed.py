@@ -1,7 +1,6 @@
-"""The replicator's bulk work on a drive that packs small objects: comparing and pushing many partitions at once.
+"""The replicator's bulk work on the packed objects of a drive: comparing and pushing many partitions at once.
 
-This is an accelerator. Whatever it cannot settle goes through the comparison of suffix hashes, which works for every
-engine and every peer (daemon.py).
+This is an accelerator. Whatever it cannot settle goes through the comparison of suffix hashes (daemon.py).
 """
 
 import logging

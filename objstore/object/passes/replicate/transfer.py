@@ -5,10 +5,9 @@ bring() serves replication between primaries. confirm() serves a handoff, which 
 confirmed it, and so always requests the confirmation by ssync. If a peer serves no rsync module, ssync is used for the
 rest of the pass. If its rsync is busy, ssync is used for that transfer only.
 
-rsync copies only files. Packed objects always go by ssync, as records if the peer supports them.
+rsync copies only files. Packed objects always go by ssync, as records.
 """
 
-import itertools
 import logging
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -87,22 +86,9 @@ class ObjectTransfers:
         """Pushes everything in these suffixes that the peer lacks. Raises DeviceUnavailable or OSError for the local
         drive."""
         counts: Counter[str] = Counter()
-        partition = self._partition(device, subject)
-        found = self.inventories(device, partition, suffixes)
-        if (packed := self._packed(device, subject)) is not None:
-            for batch in batches(found):
-                if (failure := self._bring_both_forms(node, device, subject, packed, batch, counts)) is not None:
-                    return TransferResult(counts, failure=failure)
-            return TransferResult(counts)
-        first = list(itertools.islice(batches(found, self.small.objects + 1), 1))
-        if self._uses_rsync(node, partition) and not (first and self._is_small(device, partition, first[0])):
-            pushed = self._push(node, device, subject, suffixes, counts)
-            if pushed is not USE_SSYNC:
-                return TransferResult(counts, failure=pushed)
-        for batch in itertools.chain(first, batches(found)):
-            outcome = self._run_ssync(node, device, subject, batch, counts)
-            if outcome.failure is not None:
-                return TransferResult(counts, failure=outcome.failure)
+        for batch in batches(self.inventories(device, self._partition(device, subject), suffixes)):
+            if (failure := self._bring_both_forms(node, device, subject, batch, counts)) is not None:
+                return TransferResult(counts, failure=failure)
         return TransferResult(counts)
 
     def confirm(
@@ -137,8 +123,7 @@ class ObjectTransfers:
     ) -> PushResult:
         """Pushes the packed objects of these partitions that the peer lacks. Raises the same errors as bring()."""
         subject = SsyncPartition(policy_index, str(partitions[0]))
-        packed = self._packed(device, subject)
-        return PushResult() if packed is None else self._bulk(node, device, subject, packed).partitions(partitions)
+        return self._bulk(node, device, subject).partitions(partitions)
 
     def inventories(
         self, device: str, partition: StoredPartition, suffixes: Sequence[str]
@@ -155,13 +140,12 @@ class ObjectTransfers:
         node: ReplicaLocation,
         device: str,
         subject: SsyncPartition,
-        packed: PackedObjects,
         batch: Sequence[ObjectReplica],
         counts: Counter[str],
     ) -> NodeFailure | None:
         records, files = self._by_form(device, subject, batch)
         if records:
-            pushed = self._bulk(node, device, subject, packed).objects(records)
+            pushed = self._bulk(node, device, subject).objects(records)
             counts.update(pushed.counts)
             if pushed.failure is not None:
                 return pushed.failure
@@ -173,8 +157,7 @@ class ObjectTransfers:
         self, device: str, subject: SsyncPartition, replicas: Sequence[ObjectReplica]
     ) -> tuple[Sequence[ObjectReplica], Sequence[ObjectReplica]]:
         """Returns the objects that have records, and those that consist of files alone."""
-        if (packed := self._packed(device, subject)) is None:
-            return (), replicas
+        packed = self._packed(device, subject)
         pairs = [(subject.partition, replica.hash_hex) for replica in replicas]
         found = {hash_hex for _, hash_hex in self.threads.run(device, packed.in_storage_order, pairs)}
         files = [each for each in replicas if each.hash_hex not in found]
@@ -194,11 +177,11 @@ class ObjectTransfers:
             return USE_SSYNC
         return self._push(node, device, subject, sorted({replica.hash_hex[-3:] for replica in files}), counts)
 
-    def _bulk(self, node: ReplicaLocation, device: str, subject: SsyncPartition, packed: PackedObjects) -> BulkPush:
-        source, small = self._source(device, subject), self.small
+    def _bulk(self, node: ReplicaLocation, device: str, subject: SsyncPartition) -> BulkPush:
+        source, packed, small = self._source(device, subject), self._packed(device, subject), self.small
         return BulkPush(self.in_band, node, source, packed, self.clock, self.sleep, small.objects, small.bytes)
 
-    def _packed(self, device: str, subject: SsyncPartition) -> PackedObjects | None:
+    def _packed(self, device: str, subject: SsyncPartition) -> PackedObjects:
         return self.engines[subject.policy_index].packed(device, subject.policy_index)
 
     def _source(self, device: str, subject: SsyncPartition) -> DriveSource:
