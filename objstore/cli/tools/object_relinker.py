@@ -1,7 +1,7 @@
-"""objstore-object-relinker: does one node's part of Swift's procedure for increasing a partition power.
+"""objstore-object-relinker: does one node's part of the manual procedure for increasing a partition power.
 
-`relink` links every file into its partition under the next power, which only Swift's object servers need. `cleanup`
-does at once what the object replicator would do over its next passes. See doc/formats/objects.md.
+`relink` links every file into its partition under the next power
+ahead of time. `cleanup` does at once what the object replicator would do over its next passes. See doc/formats/objects.md.
 """
 
 import argparse
@@ -49,7 +49,7 @@ _EXAMPLE = """\
 example:
   objstore-object-relinker relink --devices /srv/node
 
-Options default to [object-relinker] in CONF. objstore's own servers need neither action.
+Options default to [object-relinker] in CONF. The servers need neither action.
 Exit codes: 0 done; 1 errors; 2 no ring is in the action's state; 78 the configuration cannot be used.
 """
 
@@ -124,8 +124,7 @@ class _Run:
             raise DeviceUnavailable(device, "it belongs to another cluster; check --swift-dir")
         job = RelinkJob(device, device, index, self.states[index], path)
         with Fs().lock(f"{path}/.relink.{policy_directory('objects', index)}.lock", 0.0):
-            packed = engine.packed(device, index)
-            names = engine.partitions(device, index) if packed is None else packed.partitions_with_files()
+            names = engine.packed(device, index).partitions_with_files()
             present = sorted(map(int, filter(is_partition, names)), reverse=True)
             wanted = [each for each in present if each in self.arguments.partition or not self.arguments.partition]
             is_whole = not self.arguments.partition

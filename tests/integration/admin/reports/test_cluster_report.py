@@ -168,12 +168,12 @@ def verified(name, age_s):
     return {**report(name), "verification": {"known_age_s": age_s, "drives": 1, "unverified": [], "unknown": []}}
 
 
-def test_the_oldest_verification_is_unknown_while_a_node_is_silent_or_runs_an_earlier_release(directory):
+def test_the_oldest_verification_is_unknown_while_a_node_is_silent(directory):
     whole = others(n2=verified("n2", 900), n3=verified("n3", 70))
     assert merge_reports(directory, verified("n1", 5), whole)["verification"]["age_s"] == 900
-    partial = NodeResponses(others(n2=report("n2")).good, {"n3": "Connection refused"})
+    partial = NodeResponses(others(n2=verified("n2", 3)).good, {"n3": "Connection refused"})
     found = merge_reports(directory, verified("n1", 5), partial)["verification"]
-    assert (found["age_s"], found["known_age_s"], found["unknown"]) == (None, 5, ["n2", "n3"])
+    assert (found["age_s"], found["known_age_s"], found["unknown"]) == (None, 5, ["n3"])
     with pytest.raises(BadFields):
         others(n2=verified("n2", "5"))
 

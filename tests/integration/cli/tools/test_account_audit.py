@@ -18,6 +18,9 @@ from tests.support.identities import KEYED
 from tests.support.ports import PortBlock
 from tests.support.storage_nodes import StorageNodes, eventually
 
+REPEATS = 220_000
+"""A body of this many words is stored as a file."""
+
 
 @pytest.fixture
 def nodes(tmp_path):
@@ -30,7 +33,7 @@ def proxy(nodes):
     proxy = nodes.proxy()
     assert proxy.put("/v1/AUTH_a/c d").status == 201
     for name in ("one", "two/three", "\xc3\xbc 4"):
-        assert proxy.put(f"/v1/AUTH_a/c d/{name}", body=b"hello").status == 201
+        assert proxy.put(f"/v1/AUTH_a/c d/{name}", body=b"hello" * REPEATS).status == 201
     return proxy
 
 
@@ -77,7 +80,7 @@ def test_a_missing_copy_is_named_and_can_be_audited_again(nodes, proxy, tmp_path
 
 def test_bodies_that_are_not_what_was_written_are_found_by_reading_them(nodes, proxy):
     file = data(nodes, 2)[0]
-    file.write_bytes(b"hellO")
+    file.write_bytes(b"hellO" * REPEATS)
     assert audit(nodes, "AUTH_a")[0] == 0
     code, found = audit(nodes, "AUTH_a", "-d")
     assert code == 1 and found["problems"], found

@@ -110,8 +110,6 @@ def test_what_it_cannot_use_it_names(swift_dir, monkeypatch, words, code, compla
 
 
 def test_packed_objects_are_inspected_instead_of_listed(swift_dir):
-    (swift_dir / "swift.conf").write_text(SWIFT_CONF + "diskfile_module = egg:objstore#packed\n")
-    gold, silver = (run("-d", swift_dir, "-P", policy, "a/c/o")[1] for policy in ("gold", "silver"))
-    assert '"ls -lah ' in gold and "objstore-object-info" not in gold
+    silver = run("-d", swift_dir, "-P", "silver", "a/c/o")[1]
     assert '"objstore-object-info ${DEVICE:-/srv/node}/' in silver and "ls -lah" not in silver
     assert "ls cannot show" in run("-d", swift_dir, "-P", "silver", "-p", 1)[1]

@@ -34,7 +34,7 @@ def usage(partition_bytes, free_share):
 
 def object_rings(etc, coordinator):
     """Yields the current object ring, and then the one after each automatic step."""
-    clock, known = SimClock(), {(node(1).ip, port) for port in PORTS.values()}
+    known = {(node(1).ip, port) for port in PORTS.values()}
     steps = StepScheduler(coordinator)
     while True:
         yield load(etc / "object.ring.gz")
