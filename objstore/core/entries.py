@@ -15,8 +15,6 @@ from objstore.core.replicas import deletion_time
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import NULL, inverted_id, is_deleted, is_plain_time
 
-ENTRIES_FORMAT = 5
-"""The first value of the setting stored_format with which buckets get entries."""
 HAS_ENTRIES = "objstore-entries"
 """The system metadata of a bucket whose versioning is enabled or suspended."""
 HAS_KEPT_KEYS = "objstore-kept-keys"

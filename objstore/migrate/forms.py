@@ -1,4 +1,4 @@
-"""Reads the old forms of versions, and stores and verifies their entries. The filters encrypt each form for its name."""
+"""Reads the old forms of versions, and stores and verifies their entries. The filters encrypt each for its name."""
 
 import hashlib
 from collections import deque

@@ -2,14 +2,13 @@
 
 A request is translated before any rule sees it, so permissions and locks know only own ids. If several
 versions of a key have one imported id, it names the oldest. An import can only append versions, so it cannot take an id
-from objstore.object_layer.entries.key import KeyEntries
-from objstore.core.entries import whole_key
 from an existing one. The functions raise OperationRefused.
 """
 
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from objstore.core.entries import whole_key
 from objstore.core.http.headers import is_true
 from objstore.core.imported_ids import (
     GIVEN_ID,
@@ -37,6 +36,7 @@ from objstore.object_access.permissions import importer_denial, require
 from objstore.object_access.request import ObjectRequest
 from objstore.object_access.store import NameState, ObjectStore
 from objstore.object_access.terms import WriteTerms
+from objstore.object_layer.entries.key import KeyEntries
 
 _BEFORE_ALL = "9999999999.99998"
 """A marker that precedes every version of its key in a listing."""

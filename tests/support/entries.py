@@ -1,9 +1,5 @@
 """A bucket with versions, and everything that its clients can observe."""
 
-import json
-from unittest.mock import patch
-
-from objstore.proxy.info_cache import InfoCache
 from tests.support.object_lock import versioning
 
 
@@ -18,9 +14,8 @@ class VersionedBucket:
         path = f"/v1/AUTH_a/{self.name}" + (f"/{key}" if key else "")
         return self.s3.swift.request(method, path, headers, body, query)
 
-    def set_versioning(self, status="Enabled", *, is_native=True):
-        with patch.object(InfoCache, "keeps_entries", lambda *_: is_native):
-            assert self("PUT", None, "versioning", body=versioning(status)).status == 200
+    def set_versioning(self, status="Enabled"):
+        assert self("PUT", None, "versioning", body=versioning(status)).status == 200
         return self
 
     def put(self, key, body, headers=()):
@@ -56,22 +51,14 @@ class VersionedBucket:
         """Returns the listings, and the response to every GET."""
         versions, shown = self.versions(), {}
         for key, version in {*((each[0], None) for each in versions), *(each[:2] for each in versions)}:
-            query = f"versionId={version}" if version else ""
-            reply = self("GET", key, query)
-            kept = ("x-amz-meta-", "x-amz-object-lock", "x-amz-server", "x-amz-version", "x-amz-tag", "x-amz-delete")
-            headers = {k: v for k, v in reply.headers.items() if k.startswith((*kept, "etag", "last-modified"))}
-            shown[key, version] = reply.status, headers, reply.body if reply.status == 200 else b""
+            shown[key, version] = shown_of(self("GET", key, f"versionId={version}" if version else ""))
         return versions, self.objects(), shown
 
-    def convert_window(self, wanted):
-        return self.swift("POST", query=f"convert-versions={wanted}")
 
-    def convert(self, wanted):
-        """Returns the final state."""
-        while True:
-            answer = self.convert_window(wanted)
-            if b"Another request" in answer.body:  # A request that was killed has chosen the next step.
-                continue
-            assert answer.status == 200, answer.body
-            if not (report := json.loads(answer.body))["converting_to"]:
-                return report
+def shown_of(reply):
+    """Returns the status, the headers that describe a version, and the body."""
+    kept = ("x-amz-meta-", "x-amz-object-lock", "x-amz-server", "x-amz-version", "x-amz-tag", "x-amz-delete")
+    headers = {
+        name: value for name, value in reply.headers.items() if name.startswith((*kept, "etag", "last-modified"))
+    }
+    return reply.status, headers, reply.body if reply.status == 200 else b""

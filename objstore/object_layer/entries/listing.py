@@ -40,7 +40,7 @@ def of_objects(store: ObjectStore, request: ObjectRequest) -> SubResponse:
 
 
 def show_current(container: str | None, row: Row) -> None:
-    """Rewrites the row of a current object. `container` is the path of its bucket for the Swift API, and None for S3."""
+    """Rewrites the row of a current object. `container` is its bucket's path for the Swift API, or None for S3."""
     pop_parameters(row, VERSION_PARAMETERS)
     if VERSION_ID_KEY in row and "symlink_etag" in row:  # A static link has its target's ETag.
         row["hash"] = joined(row.pop("symlink_etag"), split(row["hash"])[1])

@@ -62,7 +62,7 @@ class ReplicaPlaces:
     def signature(self, flow: ReplicationFlow) -> object:
         found, location = [], self._replicas(flow).get(self.name)
         # An append to the row journal changes only the partition's directory.
-        for path in (location.new_path, location.pending_path, location.partition_path) if location else ():
+        for path in (location.new_path, location.partition_path) if location else ():
             with suppress(OSError):
                 found.append(os.stat(path).st_mtime_ns)
         return found

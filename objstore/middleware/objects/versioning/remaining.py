@@ -1,6 +1,6 @@
 """The versions of an object that remain after a DELETE, for callers that also delete what the object references.
 
-Versioning and Swift's archives are both handled. Names are text in the form /container/object, and may be reserved names.
+Swift's archives are handled too. Names are text in the form /container/object, and may be reserved names.
 """
 
 from collections.abc import Iterator
