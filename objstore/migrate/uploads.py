@@ -40,7 +40,6 @@ from objstore.http.wsgi.environ import WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.migrate.kept_keys import KeptKey
-from objstore.migrate.versions import needs_conversion
 from objstore.object_access.contents import ExactCopy
 from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.links import EMPTY_ETAG, LINK_HEADERS
@@ -80,7 +79,7 @@ def convert_uploads(app: WSGIApp, account: str, bucket: str, on_progress: Callab
     uploads = uploads_for_daemon(InternalClient(app, "objstore upgrade"), account, bucket)
     if not (info := uploads.request.info).exists:
         return []
-    if needs_conversion(info) and not info.has_kept_keys:  # The object of an upload would not be found.
+    if info.has_links:
         raise StoreUnavailable(f"The versions of the bucket {bucket!r} have to be converted before its uploads.")
     conversion, kept = _UploadConversion(uploads, on_progress), []
     for key, upload, convert in conversion.steps():

@@ -1,7 +1,6 @@
 """Plants the uploads that earlier releases and Swift have stored, in the account of an S3Site."""
 
 import hashlib
-import json
 import os
 import uuid
 from base64 import urlsafe_b64encode
@@ -51,7 +50,9 @@ class OldUpload(KnownUpload):
 
     def __init__(self, s3, bucket, key, bodies, *, is_swifts=False):
         old_id = f"{SystemClock().now().ticks:016x}{os.urandom(8).hex()}"
-        super().__init__(s3, bucket, key, urlsafe_b64encode(str(uuid.uuid4()).encode()).decode() if is_swifts else old_id)
+        super().__init__(
+            s3, bucket, key, urlsafe_b64encode(str(uuid.uuid4()).encode()).decode() if is_swifts else old_id
+        )
         self._swift, self._key, self._is_swifts, self._sizes = s3.swift, key, is_swifts, {}
         if is_swifts:
             self._container, self._record = swift_upload_container(bucket), f"{key}/{self.id}"
@@ -83,7 +84,9 @@ class OldUpload(KnownUpload):
             KnownSegment(f"/{self._container}/{self._part_name(number)}", md5, self._sizes[number])
             for number, md5 in self.parts.items()
         ]
-        stored = self._swift.put(ACCOUNT + self.path, headers, query="multipart-manifest=put", environ={SEGMENTS: segments})
+        stored = self._swift.put(
+            ACCOUNT + self.path, headers, query="multipart-manifest=put", environ={SEGMENTS: segments}
+        )
         assert stored.status == 201
         return stored.headers.get("x-object-version-id")
 

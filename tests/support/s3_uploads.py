@@ -3,7 +3,7 @@
 import json
 
 from objstore.core.names import text_of
-from objstore.core.uploads import hidden_container, is_native_id, upload_of_part
+from objstore.core.uploads import hidden_container
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 

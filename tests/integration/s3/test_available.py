@@ -6,8 +6,6 @@ from dataclasses import replace
 import pytest
 
 from objstore.consistency.sync_state import mark_stale
-from objstore.core.uploads import is_native_id
-from objstore.core.version_names import versions_container
 from objstore.http.client.peer_identity import calling_as
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy import info_cache
@@ -226,8 +224,6 @@ def test_an_ordinary_handler_refuses_versions_that_have_appeared_since_it_was_se
     bucket.put("k", b"first")
     monkeypatch.setattr(MixedInfos, "needs_majorities", lambda *_: False)
     assert bucket(method, "k").status == 503
-
-
 
 
 def test_a_deleted_bucket_with_versions_leaves_its_name_to_a_plain_one(two):

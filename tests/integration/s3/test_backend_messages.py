@@ -216,8 +216,6 @@ def use_bucket(s3, recorder, names):
     return {"CreateBucket": creation, "DeleteBucket": deletion}
 
 
-
-
 @pytest.fixture(scope="module")
 def messages(tmp_path_factory):
     """The messages of each operation, by column."""
@@ -226,9 +224,7 @@ def messages(tmp_path_factory):
         patch.setattr(info_cache, "LEASE_S", _NEVER_S)
         for name, scheme in SCHEMES.items():
             with (
-                StorageNodes(
-                    tmp_path_factory.mktemp("nodes"), scheme=scheme, **_WITHOUT_TIMEOUTS
-                ) as nodes,
+                StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=scheme, **_WITHOUT_TIMEOUTS) as nodes,
                 recorded_messages(nodes) as recorder,
             ):
                 s3 = S3Site(nodes.proxy(), min_segment_size="1")

@@ -2,7 +2,6 @@
 
 import pytest
 
-
 LONG_AGO = "Fri, 01 Jan 2010 00:00:00 GMT"
 
 

@@ -13,7 +13,7 @@ from tests.support.moves import MoveWorld
 from tests.support.object_lock import versioning
 from tests.support.replicas import ReplicaBucket, site_with_own_secrets
 from tests.support.s3_site import S3Site
-from tests.support.storage_nodes import PACKED, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 IMPORTED = {ORIGINAL_TIME: "1000000000"}
 

@@ -8,7 +8,6 @@ from tests.support.iam import Iam, allow, deny, policy
 from tests.support.replicas import OWNER, ReplicaBucket
 
 
-
 @pytest.fixture(scope="module")
 def site(nodes):
     return Site(nodes.proxy())

@@ -5,7 +5,6 @@ import zlib
 from base64 import b64encode
 from contextlib import closing
 from dataclasses import replace
-from unittest.mock import patch
 from urllib.parse import quote
 
 import pytest
@@ -19,8 +18,6 @@ from objstore.core.timestamp import Timestamp
 from objstore.db import losses
 from objstore.db.damage import Loss
 from objstore.object_access.store import ObjectStore
-from objstore.object_layer.conversion import steps
-from objstore.proxy.info_cache import InfoCache
 from tests.support.damaged_nodes import damage_row, lose_object
 from tests.support.database_replicas import Replicas
 from tests.support.entries import VersionedBucket
@@ -31,7 +28,7 @@ from tests.support.moves import MoveWorld
 from tests.support.object_lock import hold, retention
 from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
 from tests.support.storage_classes import ANY_SIZE, CLASSES, ClassWorld, move, move_noncurrent
-from tests.support.storage_nodes import PACKED, Away, StorageNodes
+from tests.support.storage_nodes import Away, StorageNodes
 
 OLD, MARKER, NEW = "0b6e6f6c-7f5b-4a0e-9d55-1f0c2a8e3b11", "3HL4kqtJlcpXroDTDmJ+rmSpXd3dIb/rHY.M=", "nbver-7"
 UNKNOWN = "ffffffff-7f5b-4a0e-9d55-1f0c2a8e3b11"
@@ -42,9 +39,7 @@ long = pytest.mark.long
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(
-        tmp_path_factory.mktemp("ids"), classes=CLASSES
-    ) as running:
+    with StorageNodes(tmp_path_factory.mktemp("ids"), classes=CLASSES) as running:
         yield running
 
 
@@ -315,8 +310,6 @@ def test_only_an_administrator_gives_an_id_and_never_takes_one(site):
 # What the id survives
 
 
-
-
 @long
 def test_the_id_survives_a_transition_and_a_move(other_nodes):
     world = ClassWorld(other_nodes)
@@ -369,8 +362,6 @@ def test_a_target_of_an_earlier_release_gets_the_versions_without_their_ids(site
     monkeypatch.setattr(peer, "_facts_of", lambda *_: {"versions": True, "lock": False})
     assert target.take(source) == ["applied"] * 3
     assert target.ids() == source.ids(**OWN_IDS)
-
-
 
 
 def test_a_restore_by_an_earlier_release_has_no_id_although_it_has_the_header(site, monkeypatch):

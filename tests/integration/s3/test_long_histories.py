@@ -4,17 +4,16 @@ import json
 from contextlib import closing
 
 import pytest
+from objstore.object_layer.versions import history
 
 from objstore.core.listing import OF_VERSIONS
 from objstore.db.container.broker import ContainerBroker
 from objstore.http.wsgi import listing
 from objstore.object_layer import page_reads
 from objstore.object_layer.snapshots import reads
-from objstore.object_layer.versions import history
 from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas
 from tests.support.long_history import FIRST_S, LongHistory
-
 
 SHAPES = {"deleted": (900, 1, 900), "mostly deleted": (900, 1, 30), "one key": (1, 900, 1), "many keys": (12, 80, 1)}
 """The number of keys, the versions of each, and the interval between the keys that are not deleted."""

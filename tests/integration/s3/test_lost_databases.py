@@ -361,7 +361,8 @@ def test_a_repaired_root_has_the_current_counts_of_its_shards(make):
 @pytest.mark.parametrize("creation_s", [0.0, 3600.0], ids=["old claim", "new claim"])
 def test_the_account_is_the_witness_of_a_bucket_that_has_vanished_without_a_copy(make, monkeypatch, creation_s):
     monkeypatch.setattr(bucket_names, "_CREATION_S", creation_s)
-    world = make(1, 5)
+    world = make(1)
+    world.copy().unlink()
     world.harm(remove_directory)
     replies = [world.bucket("GET", "/a"), world.bucket("PUT"), world.bucket("PUT", who="alt:owner")]
     assert [outcome(each) for each in replies] == ["damaged"] * 3
@@ -481,8 +482,6 @@ def test_a_damaged_copy_is_a_witness_but_restores_nothing(make):
     world.copy().write_bytes(world.copy().read_bytes()[:-9])
     assert (world.get("secret"), outcome(world.bucket("PUT"))) == ("damaged", "damaged")
     assert losses.end_loss(world.database()) and not world.copy().exists()
-
-
 
 
 def test_a_move_waits_until_the_unknown_losses_of_its_source_are_accepted(make, monkeypatch):

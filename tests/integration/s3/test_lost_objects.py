@@ -35,11 +35,10 @@ from tests.support.both_apis import Site
 from tests.support.clock import SimClock
 from tests.support.drive_objects import DriveObjects
 from tests.support.new_drive import move_to_new_drive
-from tests.support.object_lock import versioning
 from tests.support.packed import lower_threshold
 from tests.support.reconstruction import CodedDrives, daemon_context
 from tests.support.replication import run_pass
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 from tests.support.store_check import check_store
 
 LAYOUTS = {
@@ -215,8 +214,6 @@ def test_a_write_without_an_intact_copy_fails_reads_until_it_is_replaced(world, 
         assert [store.get(f"?versionId={each}") for each in (store.old_id, store.new_id)] == [OLD, DAMAGED]
     else:
         assert store.marked() == []
-
-
 
 
 @both_kinds(*LAYOUTS)

@@ -5,7 +5,6 @@ import pytest
 from tests.support.lifecycle import LifecycleWorld
 
 
-
 @pytest.mark.parametrize("headers", [{}, {"range": "bytes=5-9"}, {"if-none-match": "*"}, {"if-match": '"other"'}])
 def test_a_read_of_a_delete_marker_by_its_id_is_refused(nodes, headers):
     world = LifecycleWorld(nodes)

@@ -8,7 +8,6 @@ from tests.support.lifecycle import LifecycleWorld
 from tests.support.object_lock import versioning
 
 
-
 @pytest.mark.parametrize("null_is_marker", [False, True])
 def test_a_swift_put_replaces_the_null_version_while_versioning_is_suspended(nodes, null_is_marker):
     world = LifecycleWorld(nodes)

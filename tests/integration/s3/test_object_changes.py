@@ -12,8 +12,7 @@ from objstore.proxy.write import fragment_write
 from objstore.runtime import green
 from tests.support.packed import lower_threshold
 from tests.support.s3_site import S3Site
-from tests.support.storage_nodes import FILES, PACKED, StorageNodes, eventually
-
+from tests.support.storage_nodes import StorageNodes, eventually
 
 TAGS = b"<Tagging><TagSet><Tag><Key>scanned</Key><Value>yes</Value></Tag></TagSet></Tagging>"
 ENABLED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"

@@ -20,10 +20,7 @@ from objstore.s3.operations import buckets
 from tests.support.object_lock import versioning
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
-from tests.support.storage_nodes import StorageNodes, eventually
-
-
-
+from tests.support.storage_nodes import eventually
 
 
 def create(s3, bucket, kind):

@@ -13,7 +13,7 @@ from objstore.copying.portable_acl import portable_acl
 from objstore.copying.version import ObjectVersion, Stamped, VersionKind
 from objstore.core.replicas import SHARED_BEFORE, SITE_PEER
 from objstore.core.timestamp import Timestamp
-from tests.support.replicas import OWNER, ReplicaBucket, nodes_by_format, site_with_own_secrets, texts
+from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
 
 GUEST = "alt:guest"
 DAY_S = 86400
@@ -23,8 +23,6 @@ TODAY_S = int(time.time())
 @pytest.fixture(scope="module")
 def site(nodes):
     return site_with_own_secrets(nodes.proxy(), min_segment_size="1")
-
-
 
 
 @pytest.fixture

@@ -16,12 +16,7 @@ from objstore.copying.version import ObjectVersion, VersionKind
 from objstore.core.entries import entry_name, null_name
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.core.uploads import PARTS_PREFIX
-from objstore.core.version_names import version_name, versions_container
-from objstore.http.wsgi.response import page
-from objstore.http.wsgi.subrequest import call
 from objstore.object_access.bound import BoundStore
-from objstore.object_access.store import InDoubt
-from objstore.object_layer.versions.key import KeyVersions
 from objstore.wire.object_read import CHANGED
 from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
 
@@ -33,10 +28,6 @@ CUSTOMER = {
 }
 LARGE = random.Random(1).randbytes(300_000)
 MONTH_S = 30 * 86400
-
-
-
-
 
 
 @pytest.fixture(scope="module")
@@ -300,10 +291,6 @@ def test_a_local_write_follows_a_replica_from_a_clock_that_is_ahead(pair, mode):
 
 
 # The source
-
-
-
-
 
 
 @pytest.mark.long

@@ -16,8 +16,7 @@ from tests.support.object_lock import LockedBucket, hold, retained
 from tests.support.packed import lower_threshold
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
-from tests.support.storage_nodes import FILES, StorageNodes
-
+from tests.support.storage_nodes import StorageNodes
 
 BODY = b"0123456789" * 100
 TAGS = b"<Tagging><TagSet><Tag><Key>later</Key><Value>tag</Value></Tag></TagSet></Tagging>"
@@ -227,8 +226,6 @@ def test_a_stale_plan_does_not_replace_a_clients_write(key, when):
     assert key.restore(old, f"&if-latest={row['latest']}") == 412
     assert key.s3.swift.delete(f"{key.path}/k", query=f"if-latest={row['latest']}").status == 412
     assert (key.get().body, len(key.versions())) == (b"client", 3)
-
-
 
 
 @pytest.mark.long

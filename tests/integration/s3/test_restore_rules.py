@@ -18,7 +18,6 @@ from tests.support.iam import Iam, allow, deny, policy
 from tests.support.replicas import OWNER, ReplicaBucket, site_with_own_secrets, texts
 from tests.support.s3_uploads import wanted
 
-
 ENCRYPTION, KEY_ID = "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id"
 _RESERVED = {"x-backend-allow-reserved-names": "true"}
 AES256, KMS = (

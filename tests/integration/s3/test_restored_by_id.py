@@ -9,12 +9,8 @@ import time
 import pytest
 
 from tests.integration.s3.test_earlier_states import body_at, now
-from tests.integration.s3.test_restore import CUSTOMER_KEY, METADATA, History, described
-from tests.support.encryption import encrypting
 from tests.support.lifecycle import DAY_S, LifecycleWorld, noncurrent, rule
-from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
-
 
 ACCOUNT = "/v1/AUTH_a"
 
@@ -133,8 +129,6 @@ def test_it_outlasts_an_expiry_time_that_came_with_it(world):
     assert key.bodies_after(6)[0] == b"good" and key.changes("now", "trash") == [b"good"]
 
 
-
-
 def test_each_of_several_such_restores_has_its_period(world):
     key, times = Key(world), []
     for version in (key.good, key.bad, key.good):
@@ -161,9 +155,3 @@ def test_a_version_that_is_current_again_after_a_deletion_by_id_needs_no_copy(wo
     world.s3("DELETE", key.bucket, "k", query={"versionId": key.bad})
     world.s3("DELETE", key.bucket, "k")
     assert (key.bodies_after(6), key.changes("now", "trash")) == ([b"good"], [b"good"])
-
-
-
-
-
-

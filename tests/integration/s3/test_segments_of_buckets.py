@@ -14,7 +14,7 @@ from tests.integration.s3.test_minio_extensions import arn, user
 from tests.integration.s3.test_snapshots import Bucket
 from tests.support.both_apis import Site
 from tests.support.iam import OWNER, allow, deny, policy
-from tests.support.storage_nodes import StorageNodes, eventually
+from tests.support.storage_nodes import eventually
 
 LONG = pytest.mark.long
 OURS, SWIFTS, NUMBERED, ANY = "{}/objstore/1-4-2/0000000{}", "{}/slo/1.5/4/2/0000000{}", "{}/000{}", "blob-{1}{2}"

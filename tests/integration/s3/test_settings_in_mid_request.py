@@ -7,7 +7,6 @@ from tests.support.s3_uploads import Upload
 from tests.support.storage_classes import CLASSES, COLD, ClassWorld
 from tests.support.storage_nodes import StorageNodes
 
-
 LOCK = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"
 LARGE = b"new" * 2_000_000
 

@@ -15,7 +15,6 @@ from objstore.db.container import seals
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_layer.snapshots import catalog
 from objstore.peers.seals import DatabaseSeals
-from objstore.proxy.handlers.snapshot_guard import SnapshotGuard
 from objstore.runtime.clock import SystemClock
 from objstore.wire.consistency.times import SPREAD, TO
 from tests.integration.s3.test_snapshots import Bucket
@@ -23,7 +22,7 @@ from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas
 from tests.support.iam import OWNER
 from tests.support.sharder import ShardWorld
-from tests.support.storage_nodes import StorageNodes, eventually
+from tests.support.storage_nodes import StorageNodes
 
 A, B, C = ALL = range(3)
 BEFORE = {"a": b"old", "z": b"old"}
@@ -228,12 +227,6 @@ def test_a_null_entry_that_is_no_longer_current_is_restored_by_its_position(worl
     bucket.put("k", b"later")
     assert bucket.swift("PUT", "k", f"version-id={world.plan()['k'][1]}&restore").status == 201
     assert (bucket("GET", "/k").body, world.plan(), world.versions()) == (b"plain", {}, {"k": "null"})
-
-
-
-
-
-
 
 
 def test_a_bucket_without_snapshots_has_no_seals_and_no_marks(world):

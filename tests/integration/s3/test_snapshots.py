@@ -34,7 +34,7 @@ from tests.support.moves import MoveWorld
 from tests.support.object_filters import FilteredClient
 from tests.support.object_lock import NodesWithClocks
 from tests.support.s3_site import Reply
-from tests.support.storage_nodes import FILES, PACKED, StorageNodes, eventually
+from tests.support.storage_nodes import eventually
 
 ACCOUNT = "/v1/AUTH_main"
 
@@ -81,8 +81,6 @@ class Bucket:
         assert [each.headers["etag"] for each in replies.values()] == listing.texts("ETag"), listing.body
         assert [str(len(each.body)) for each in replies.values()] == listing.texts("Size")
         return {key: each.body for key, each in replies.items()}
-
-
 
 
 @pytest.fixture(scope="module")
@@ -247,8 +245,6 @@ def test_tags_are_shared_with_the_bucket_but_a_post_cannot_replace_the_content(b
     assert bucket.swift("POST", "k", x_object_manifest=f"{bucket.name}_segments/k/").status in (202, 403)
     assert bucket.swift("POST", "k", content_type="application/x-deleted;swift_versions_deleted=1").status == 400
     assert bucket.contents() == {"k": b"body"}
-
-
 
 
 @pytest.mark.parametrize("is_versioned", [True, False], ids=["version", "null version"])

@@ -11,7 +11,6 @@ from tests.support.lifecycle import LifecycleWorld, noncurrent, prefix, rule, ta
 from tests.support.object_lock import versioning
 
 
-
 @pytest.fixture(scope="module")
 def world(nodes):
     return LifecycleWorld(nodes)

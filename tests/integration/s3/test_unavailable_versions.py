@@ -5,7 +5,6 @@ import pytest
 from tests.support.object_filters import fails
 from tests.support.s3_site import S3Site
 
-
 ENABLED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 
 
@@ -25,8 +24,6 @@ def test_a_listing_fails_with_the_container_servers(s3, site, bucket, marker, qu
     assert site.get(f"/v1/AUTH_a/{bucket}", query="versions").status == 503
 
 
-
-
 @pytest.mark.sampled
 @pytest.mark.parametrize(
     ("method", "path", "query"),
@@ -41,5 +38,3 @@ def test_a_bucket_whose_settings_cannot_be_read_does_not_count_as_unversioned(
         nodes, "refuses", lambda kind, _, environ: (kind, environ["REQUEST_METHOD"]) == ("container", "HEAD")
     )
     assert site.request(method, f"/v1/AUTH_a/{bucket}{path}", query=query).status == 503
-
-

@@ -7,7 +7,6 @@ import pytest
 from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import StorageNodes
 
-
 KEYS = ["a", "a.b", "a/b", "a/c", "a0", "b", "b/", "b/0.1", "b/0.2", "c d&e<é", "c/d/e", "d\x01"]
 VERSIONING = b"<VersioningConfiguration><Status>%s</Status></VersioningConfiguration>"
 

@@ -2,17 +2,12 @@
 
 import json
 import time
-from base64 import b64encode
 from contextlib import contextmanager
 from hashlib import md5
 
 import pytest
 
 from objstore.proxy.consistency.promises import PromiseRound
-from tests.support.encryption import encrypting
-from tests.support.object_filters import fails
-from tests.support.object_lock import HELD, WITH_LOCK
-from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import StorageNodes
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
@@ -22,9 +17,7 @@ LARGE = "x" * 70_000
 
 @pytest.fixture(scope="module", params=["strong", pytest.param("available", marks=pytest.mark.long)])
 def nodes(request, tmp_path_factory):
-    with StorageNodes(
-        tmp_path_factory.mktemp("nodes"), consistency=request.param
-    ) as running:
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), consistency=request.param) as running:
         yield running
 
 
@@ -103,7 +96,6 @@ class Key:
                 action()
 
         faults.append(fault)
-
 
 
 def matching(body):
@@ -197,20 +189,6 @@ def test_a_legacy_delete_marker_follows_an_object_from_a_fast_clock(site, fast_c
 # Writes that are overtaken
 
 
-
-
-
-
-
-
-
-
-
-
-
-
-
-
 @pytest.mark.long
 @pytest.mark.parametrize(("other", "status", "history"), [("-", 404, "- a"), ("b", 412, "b a")])
 def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_marker_only_if_it_succeeds(
@@ -236,12 +214,6 @@ def test_a_conditional_delete_that_is_overtaken_after_its_promises_leaves_a_mark
 # Refused writes
 
 
-
-
-
-
-
-
 @pytest.mark.long
 def test_a_refused_legacy_delete_leaves_no_marker(s3, site):
     archive = site.new_container()
@@ -250,5 +222,3 @@ def test_a_refused_legacy_delete_leaves_no_marker(s3, site):
     key.before("DELETE", key.path, lambda: site.put(key.path, body=b"b"))
     assert site.delete(key.path, matching("a")).status == 412
     assert [row["bytes"] for row in json.loads(site.get(archive).body)] == [1]
-
-

@@ -23,7 +23,7 @@ from tests.support.database_replicas import Replicas
 from tests.support.drive_objects import DriveObjects
 from tests.support.identities import KEYED
 from tests.support.late_daemons import LateClock
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 ACCOUNT = "AUTH_v"
 

@@ -186,8 +186,6 @@ def test_a_completion_that_outlasts_the_reaper_fails_if_its_parts_may_be_gone(
     assert (upload.complete().status, bool(to_go(s3, bucket))) == ((503, True) if is_aborted else (200, False))
 
 
-
-
 @pytest.mark.long
 def test_nothing_is_left_behind_a_bucket_that_is_gone(nodes, s3, bucket, upload):
     nodes.proxy().delete(f"{ACCOUNT}/{bucket}")
@@ -218,6 +216,15 @@ def test_an_encrypted_old_version_keeps_its_parts_although_the_reaper_has_no_key
     upload.put(1, b"xxxx")
     assert upload.complete().status == client("PUT", bucket, "k", body=b"new").status == 200
     assert (reap(nodes, s3, bucket, 2), to_go(s3, bucket)) == ({"needed": 1}, [])
+
+
+@pytest.mark.long
+def test_a_done_record_with_a_damaged_key_releases_no_parts(nodes, s3, bucket):
+    upload = OldUpload(s3, bucket, "k", {1: b"xxxx"})
+    upload.store_object()
+    upload.end()
+    upload.plant(upload_name(UploadState.DONE, "j", upload.id))
+    assert (reap(nodes, s3, bucket, 2), to_go(s3, bucket)) == ({"failures": 1, "needed": 1}, [])
 
 
 def test_a_bucket_is_the_business_of_one_at_a_time_and_of_each_in_turn():

@@ -32,8 +32,6 @@ class Container(ReplicaBucket):
         return [row["version_id"] for row in self.listed(f"versions&{query}")]
 
 
-
-
 @pytest.mark.parametrize("history", ["current", "a later version was deleted", "its marker was deleted"])
 def test_making_the_newest_version_current_keeps_its_id(site, history):
     container = Container(site)

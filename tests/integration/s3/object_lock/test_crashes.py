@@ -4,7 +4,7 @@ from itertools import count
 
 import pytest
 
-from tests.support.object_lock import HELD, WITH_LOCK, LockedBucket, hold, retained, retention, versioning
+from tests.support.object_lock import HELD, WITH_LOCK, LockedBucket, retained, versioning
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
 
@@ -45,8 +45,6 @@ def assert_locks_are_refused_until_they_are_enforced(bucket):
     assert bucket.s3("PUT", bucket.name, "k", headers=HELD).code in ("InvalidRequest", "NoSuchBucket")
 
 
-
-
 def test_creating_a_bucket_with_lock(nodes):
     def create(bucket):
         return bucket.s3("PUT", bucket.name, headers=WITH_LOCK)
@@ -58,8 +56,6 @@ def test_creating_a_bucket_with_lock(nodes):
             assert bucket.s3("PUT", bucket.name, query={"versioning": ""}, body=versioning("Enabled")).status == 200
             assert bucket.configure().status == 200
         assert bucket.delete(bucket.put(HELD)).code == "AccessDenied"
-
-
 
 
 def test_completing_a_locked_upload(nodes):

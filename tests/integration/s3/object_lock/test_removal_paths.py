@@ -13,7 +13,6 @@ from objstore.core.names import wsgi_of
 from objstore.core.object_lock import LOCK
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UploadState, hidden_container, upload_name
-from objstore.core.version_names import version_name, versions_container
 from objstore.daemon.pass_ import FAILURES
 from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.middleware.bulk.filter import Bulk, BulkSettings
@@ -39,7 +38,7 @@ from tests.support.object_lock import (
 )
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, to_go
-from tests.support.storage_nodes import FILES, Away, StorageNodes
+from tests.support.storage_nodes import Away, StorageNodes
 from tests.support.sync_world import SyncWorld
 
 pytestmark = pytest.mark.cluster
@@ -56,9 +55,7 @@ def stored_path(locked, version):
 
 
 def replicas_of(nodes, locked, version):
-    return [
-        node.id for node in nodes.proxy().app._services.object_place(0, *stored_names(locked, version)).primaries
-    ]
+    return [node.id for node in nodes.proxy().app._services.object_place(0, *stored_names(locked, version)).primaries]
 
 
 def once(s3, matches, action):
@@ -408,8 +405,6 @@ def test_a_write_that_would_escape_the_lock_is_refused(nodes, s3, locked):
     assert nodes.proxy().put(f"{ACCOUNT}/{s3.bucket()}/k", {LOCK: "- - ON"}).status == 503
 
 
-
-
 @pytest.mark.long
 def test_lock_is_not_enabled_without_strong_consistency(tmp_path):
     with StorageNodes(tmp_path, nodes=1, consistency="available") as nodes:
@@ -451,5 +446,3 @@ def test_nothing_is_removed_unless_a_majority_reports_its_time(nodes, locked):
     assert locked.delete(version).code == "ServiceUnavailable"
     nodes.refuses = lambda kind, node, environ: environ["REQUEST_METHOD"] == "OPTIONS" and node == first
     assert locked.delete(version).status == 204
-
-

@@ -10,11 +10,9 @@ from tests.integration.s3.operations.test_versions import found, meanwhile, swit
 from tests.support.object_lock import DAY_S
 from tests.support.pipeline import send
 from tests.support.s3_uploads import ACCOUNT
-from tests.support.storage_nodes import FILES, Away, StorageNodes
+from tests.support.storage_nodes import Away
 
 pytestmark = pytest.mark.cluster
-
-
 
 
 def put_old(s3, bucket):

@@ -7,10 +7,9 @@ import pytest
 from objstore.s3.minio_extensions import purge
 from objstore.s3.operations import removal_check
 from tests.integration.s3.test_minio_extensions import FORCE, arn, stored, user
-from tests.integration.s3.test_snapshots import FORMATS, Bucket
+from tests.integration.s3.test_snapshots import Bucket
 from tests.support.both_apis import Site
 from tests.support.iam import OWNER, allow, deny, policy
-from tests.support.storage_nodes import StorageNodes
 
 WHOLE = {"bucket": True, "versions": True, "prefix": ""}
 LOCK = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"

@@ -15,7 +15,6 @@ from tests.support.pipeline import make_environ
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, wanted
 
-
 SHOWN = ("x-amz-version-id", "x-amz-server-side-encryption", "x-amz-expiration")
 TAGGED = {"x-amz-tagging": "kind=log"}
 VERSION_PUT = "PUT", "/k"

@@ -12,7 +12,6 @@ from tests.support.pipeline import make_environ
 from tests.support.s3_site import S3Site
 
 
-
 def switch(s3, bucket, state):
     body = f"<VersioningConfiguration><Status>{state}</Status></VersioningConfiguration>".encode()
     assert s3("PUT", bucket, query={"versioning": ""}, body=body).status == 200
@@ -156,12 +155,6 @@ def meanwhile(site, method, mark, action):
     site.faults.append(fault)
 
 
-
-
-
-
-
-
 @pytest.mark.long
 def test_a_version_that_cannot_go_safely_stays(site, s3, bucket):
     _, newest = play(s3, bucket, ["Enabled", "a", "b"])
@@ -278,5 +271,3 @@ def test_metadata_of_each_version_can_be_changed(site, s3, bucket):
         if status == "202":
             assert s3("HEAD", bucket, "o", query={"versionId": id}).headers["x-amz-meta-color"] == id
     assert site.post(path, query="version-id=1234567890.12345", environ=fact).status == 404
-
-

@@ -12,11 +12,10 @@ import pytest
 
 from objstore.account.passes.uploads import AccountUploadReaper, ReapUploads
 from objstore.core.policy import ErasureScheme
-from objstore.core.uploads import is_native_id, part_name, release_name
+from objstore.core.uploads import part_name, release_name
 from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import page
-from objstore.proxy.info_cache import InfoCache
 from objstore.runtime import green
 from tests.integration.account.passes.test_uploads import DAY_S, LateClock
 from tests.support.encryption import RECORDED_SECRET, encrypting
@@ -338,5 +337,3 @@ def test_a_repeated_completion_names_its_own_version(nodes):
     upload.s3 = s3  # This proxy remembers the record.
     again = upload.complete(headers={"if-none-match": "*"})
     assert (again.status, again.headers, again.body) == (200, first.headers, first.body)
-
-

@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from objstore.core.uploads import commit_marker_name, hidden_container, is_native_id, part_name, replaced_marker_name
+from objstore.core.uploads import commit_marker_name, part_name
 from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.http.wsgi.response import Response
 from objstore.middleware.objects.slo.filter import Slo
@@ -202,8 +202,6 @@ def test_a_part_that_comes_again_as_it_was_has_nothing_asked_for(s3, bucket, upl
     assert not [
         path for path in s3.swift.methods("HEAD") if path.endswith((part_name(upload.id, 1), part_name(upload.id, 2)))
     ]
-
-
 
 
 @pytest.mark.long
@@ -561,9 +559,7 @@ def test_an_abort_that_overtakes_a_completion_leaves_a_whole_object(s3, bucket, 
     part = [part_name(upload.id, 1)]
     assert to_go(s3, bucket) == ([] if is_checked else part)
     left_to_the_reaper = [commit_marker_name(upload.id)] if is_checked else []
-    assert [
-        name for name in behind(s3, bucket) if upload.id in name
-    ] == part + left_to_the_reaper
+    assert [name for name in behind(s3, bucket) if upload.id in name] == part + left_to_the_reaper
 
 
 @pytest.mark.long

@@ -1,15 +1,15 @@
 """Range reads and replacements of multipart objects, on every kind of storage policy."""
 
 import random
+from contextlib import nullcontext
 
 import pytest
 
 from objstore.core.policy import ErasureScheme
 from objstore.core.uploads import part_name
-from objstore.wire.write_batches import METHOD as WRITE_CHANNEL
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload, to_go
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 CLUSTERS = {"replicas": {}, "2+2": {"scheme": ErasureScheme(2, 2)}}
 WRITES = {"DELETE": ("DELETE", 0), "small PUT": ("PUT", 3), "large PUT": ("PUT", 3 << 20)}
@@ -24,16 +24,17 @@ def nodes(request, tmp_path_factory):
 @pytest.mark.sampled
 @pytest.mark.parametrize("has_channels", [True, False], ids=["records", "HTTP"])
 @pytest.mark.parametrize("write", WRITES)
-def test_the_parts_of_a_replaced_object_are_queued(nodes, monkeypatch, write, has_channels):
-    if not has_channels:
-        monkeypatch.setattr(nodes, "refuses", lambda kind, node, environ: environ["REQUEST_METHOD"] == WRITE_CHANNEL)
-    s3 = S3Site(nodes.proxy())
-    bucket, (method, size) = s3.bucket(), WRITES[write]
-    upload = Upload(s3, bucket)
-    upload.put(1, b"part")
-    assert upload.complete().status == 200
-    assert s3(method, bucket, "k", body=b"x" * size).status < 300
-    assert to_go(s3, bucket) == [part_name(upload.id, 1)]
+def test_the_parts_of_a_replaced_object_are_queued(nodes, tmp_path, write, has_channels):
+    with nullcontext(nodes) if has_channels else StorageNodes(tmp_path, scheme=nodes.scheme) as running:
+        if not has_channels:
+            running.decline_write_channels()
+        s3 = S3Site(running.proxy())
+        bucket, (method, size) = s3.bucket(), WRITES[write]
+        upload = Upload(s3, bucket)
+        upload.put(1, b"part")
+        assert upload.complete().status == 200
+        assert s3(method, bucket, "k", body=b"x" * size).status < 300
+        assert to_go(s3, bucket) == [part_name(upload.id, 1)]
 
 
 @pytest.mark.sampled

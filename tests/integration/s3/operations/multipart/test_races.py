@@ -3,7 +3,6 @@
 Whatever the order of their steps, every stored object is readable and reports its own parts.
 """
 
-import json
 import os
 from dataclasses import replace
 from functools import partial
@@ -11,37 +10,28 @@ from itertools import count
 
 import pytest
 
-from objstore.account.passes.uploads import AccountUploadReaper, ReapUploads
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.uploads import PARTS_PREFIX, hidden_container, swift_upload_container
 from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION
 from objstore.http.wsgi.hooks import OverwriteCondition
-from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import page
 from objstore.migrate.uploads import convert_uploads
 from objstore.object_access.store import Applied
 from objstore.object_layer import upload_marks
-from objstore.object_layer.service import uploads_for_daemon
 from objstore.proxy.policy_types.replicated_writer import ReplicatedWriter
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
-from tests.integration.account.passes.test_uploads import DAY_S, LateClock
 from tests.integration.s3.operations.multipart.test_endings import Steps, site_of
 from tests.integration.s3.operations.multipart.test_multipart import crc32, etag_of, md5
 from tests.support.object_filters import fails
 from tests.support.object_lock import WITH_LOCK, versioning
 from tests.support.s3_site import S3Site
-from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go, wanted
-from tests.support.storage_nodes import StorageNodes
+from tests.support.s3_uploads import ACCOUNT, Upload, behind, wanted
 
 BODIES = {1: b"a", 2: b"bb", 3: b"ccc", 4: b"dddd"}
 NEW = b"other"
 ONE, OTHER = (1, 2, 4), (1, 3, 4)
 SWIFTS = "Mzg4ZjM5YzYtZTM1Zi00M2E1LWE5N2MtNTI1YmQ2ZjM2N2Iz"
 _names = count()
-
-
-
 
 
 @pytest.fixture
@@ -225,12 +215,6 @@ def test_a_completion_without_a_race_deletes_the_unused_parts_at_once(new_race, 
     assert (race.numbers(), race.check()) == (ONE, 1)
     assert race.second("DELETE", race.bucket, "k", query={"versionId": race.versions()[0]}).status == 204
     assert list(race.queued())
-
-
-
-
-
-
 
 
 @pytest.mark.long
@@ -422,8 +406,6 @@ def test_marks_are_confirmed_by_a_read_while_the_replicas_are_not_in_sync(new_ra
 
 
 # Two uploads of one part
-
-
 
 
 def test_a_replacement_does_not_overwrite_another_that_a_completion_has_chosen(new_race):
