@@ -3,8 +3,6 @@
 import json
 from typing import Any
 
-from objstore.core.format_conversion import HEARTBEAT
-from objstore.core.http.headers import title
 from objstore.db import metadata as meta
 from objstore.db.container import shards
 from objstore.db.container.generations import MARKER
@@ -13,8 +11,6 @@ from objstore.db.stat_times import valid_time
 from objstore.runtime.disk.sql import Connection
 from objstore.wire.container_change import CLOSED_ITEM
 
-_TRANSIENT = (CLOSED_ITEM, title(f"x-container-sysmeta-{HEARTBEAT}"))
-"""The metadata that only describes a running request."""
 _COLUMNS = "created_at, put_timestamp, delete_timestamp, status_changed_at, metadata"
 _MAX_ROW = "coalesce((SELECT seq FROM sqlite_sequence WHERE name = '{}'), -1)"
 _OF_ACCOUNT = f"SELECT account, '', {_COLUMNS}, 0, id, {_MAX_ROW.format('container')} FROM account_stat"
@@ -61,10 +57,10 @@ def _settings(*row: Any) -> SavedSettings:
 
 
 def _lasting(text: str) -> str:
-    """Returns the metadata without its transient items. Malformed text is returned as it is."""
+    """Returns the metadata without the item of a running deletion. Malformed text is returned as it is."""
     try:
-        if any(name in text for name in _TRANSIENT):
-            kept = {name: entry for name, entry in meta.parse(text).items() if name not in _TRANSIENT}
+        if CLOSED_ITEM in text:
+            kept = {name: entry for name, entry in meta.parse(text).items() if name != CLOSED_ITEM}
             return meta.text_of(kept) if kept else ""
     except TypeError, ValueError:
         pass

@@ -82,9 +82,9 @@ class FeedPage:
 def databases_of(account: str, bucket: str, info: ContainerInfo) -> list[str]:
     """Returns the databases of a bucket as account/container. Their replies name any shards.
 
-    A conversion deletes the hidden container, whose database may still have the rows of deletions that were not sent.
+    The upgrade deletes the hidden container, whose database may still have the rows of deletions that were not sent.
     """
-    has_hidden = info.sysmeta.get("versions-container") or info.sysmeta.keys() & {CONVERSION, WAS_UPGRADED}
+    has_hidden = info.has_links or info.sysmeta.keys() & {CONVERSION, WAS_UPGRADED}
     hidden = [versions_container(bucket)] if has_hidden else []
     return [f"{account}/{name}" for name in (bucket, *hidden)]
 

@@ -4,7 +4,6 @@ import json
 import math
 import os
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
@@ -30,7 +29,7 @@ from objstore.core.bucket_replication.status import (
 from objstore.core.errors import NotFound
 from objstore.core.info import ContainerInfo
 from objstore.core.names import quoted
-from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, Timestamp, decode
+from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp, decode
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.replication_targets import ReplicationTargetService, TargetsUnavailable
@@ -46,8 +45,6 @@ _SILENT_S = 120.0
 """The age of the last heartbeat at which the status says that no daemon runs."""
 _CACHED_S, _CACHED_MAX = 0.5, 1000
 _TARGETS_CACHED_S = 2.0
-_FAR_BEHIND_S, _FAR_BEHIND_CACHED_S = 600.0, 60.0
-"""The sum of both must be less than reclaim_age."""
 _OTHER_TARGET = "The target has been removed, or has just got another endpoint."
 _NOT_REGISTERED = "The rules were stored without being registered. Set them again."
 
@@ -77,7 +74,6 @@ class BucketReplication:
     info_of: Callable[[str, str], ContainerInfo]
     targets: ReplicationTargetService
     _cached: dict[tuple[str, str], tuple[float, list[FlowSnapshot]]] = field(default_factory=dict, init=False)
-    _far_behind: dict[tuple[str, str], tuple[float, bool]] = field(default_factory=dict, init=False)
 
     def prepare(self, account: str, bucket: str, rules: ReplicationRules, *, with_past: bool = False) -> None:
         """Registers the new destinations of rules. The caller stores the rules afterwards.
@@ -196,15 +192,6 @@ class BucketReplication:
             return PENDING
         return next((each for each in (FAILED, PENDING, None) if each in found), COMPLETED)
 
-    def old_deletion(self, account: str, bucket: str, key: str) -> Timestamp:
-        """See UnsentDeletions."""
-        if not self._is_far_behind(account, bucket):
-            return ZERO
-        found = self.feed.ask([f"{account}/{bucket}"], RowQuery(names=[key]))
-        rows = [row for each in found for reply in each.replies for row in reply.rows]
-        written, is_deleted = max(((decode(row.created_at)[0], row.is_deleted) for row in rows), default=(ZERO, False))
-        return written if is_deleted else ZERO
-
     def read_bucket(self, account: str, bucket: str) -> tuple[ReplicationRules | None, list[str]]:
         """Returns the rules and the databases of followed_bucket()."""
         return self.followed_bucket(account, bucket)[:2]
@@ -239,20 +226,6 @@ class BucketReplication:
     def _is_current(self, flow: ReplicationFlow, age_s_max: float) -> bool:
         return bool(flow.endpoint) and flow.endpoint == self.endpoint_of(flow.target, age_s_max)
 
-    def _is_far_behind(self, account: str, bucket: str) -> bool:
-        now_s = self.state.clock.monotonic()
-        until_s, is_behind = self._far_behind.get((account, bucket), (-math.inf, True))
-        if now_s >= until_s:
-            is_behind, recent_s = True, self.state.clock.now().seconds - _FAR_BEHIND_S
-            with suppress(ReplicationUnavailable):  # A write must not depend on the state of replication.
-                rules = self.read_bucket(account, bucket)[0]
-                progress = [each.joined(each.flow.rules_in(rules)) for each in self._snapshots(account, bucket)]
-                is_behind = any((each.needed_point_s or 0.0) < recent_s for each in progress)
-            if len(self._far_behind) >= _CACHED_MAX:
-                self._far_behind.clear()
-            self._far_behind[account, bucket] = now_s + _FAR_BEHIND_CACHED_S, is_behind
-        return is_behind
-
     def _flow(self, account: str, bucket: str, destination: Destination) -> ReplicationFlow:
         rules, _ = self.read_bucket(account, bucket)
         flows = [flow for flow in self.state.flows(account, bucket) if flow.destination == destination]
@@ -283,11 +256,10 @@ class BucketReplication:
         if entries := [each for each in backlog if each.nomination[:2] == (key, version_id)]:
             return FAILED if any(each.reason for each in entries) else PENDING
         (progress,) = snapshot.parts(rules, 1 << lane_of(key))
-        has_entries = self.info_of(flow.account, flow.bucket).for_key(key).has_entries
-        container, name = Nomination(key, version_id).stored_in(flow.bucket, has_entries=has_entries)
+        name = Nomination(key, version_id).row_name
         passed = (
             row.row_id > row_id_of(flow.floor[reply.id]) if reply.id in flow.floor else None
-            for reply in self.feed.find(f"{flow.account}/{container}", name, progress.cursors)
+            for reply in self.feed.find(f"{flow.account}/{flow.bucket}", name, progress.cursors)
             for row in reply.rows
             if row.row_id <= row_id_of(reply.start) and decode(row.created_at)[2].ticks >= changed.ticks
         )

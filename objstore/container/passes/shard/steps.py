@@ -162,7 +162,7 @@ class ShardSteps:
         seals, table = DatabaseSeals(self.peers), self.peers.table(shard_map.root)
         if table is None or not table.generation or table.generation >= shard_map.generation.normal:
             return True
-        if not container_info.decode(0, table.headers).may_have_entries:
+        if not container_info.decode(0, table.headers).has_versions:
             return True
         shown = ShardMap.of_table(shard_map.root, table.ranges, Timestamp.parse(table.generation))
         listed = {each.name for each in shard_map.listed}
