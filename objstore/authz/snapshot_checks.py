@@ -1,7 +1,6 @@
 """Protects what a snapshot contains from the two changes that the removal check (authz/removal.py) does not see.
 
-In Swift's format, that check guards only the versions container, so that the links need no conditional writes. In both
-formats, it ignores POSTs. The parameters are as in ObjectRemoval.
+That check guards only buckets with versions, and it ignores POSTs. The parameters are as in ObjectRemoval.
 """
 
 from collections.abc import Callable, Mapping

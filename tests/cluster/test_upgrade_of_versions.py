@@ -5,9 +5,12 @@ import sys
 
 import pytest
 
-from tests.cluster.test_native_format import check, fill
+from objstore.migrate.buckets import converting_proxy
+from objstore.migrate.machine import Machine
 from tests.support import encryption
 from tests.support.cluster import Cluster
+from tests.support.linked_buckets import LinkWriter
+from tests.support.versioned_bucket import VERSIONS_OF_KEY, check
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 CONVERT = """
@@ -38,13 +41,26 @@ def convert(cluster, bucket, killed_after=0):
     return subprocess.run(words, capture_output=True, text=True, timeout=600)
 
 
+def fill_with_links(cluster, bucket, key_count):
+    """Returns the body of each key's versions, by key and id."""
+    assert cluster.request("PUT", f"/{bucket}")[0] == 201
+    written = {}
+    with converting_proxy(Machine.of(cluster.directory)) as app:
+        links = LinkWriter(app, "AUTH_admin", bucket)
+        for number in range(key_count * VERSIONS_OF_KEY):
+            key, body = f"{number % key_count:03}", b"%d" % number * (1 if number else 1_100_000)
+            assert cluster.request("PUT", f"/{bucket}/{key}", body)[0] == 201
+            written[f"/{bucket}/{key}", links.add_version(key).normal] = body
+        links.finish()
+    return written
+
+
 def test_a_killed_conversion_of_encrypted_versions_is_resumed(tmp_path):
-    cluster = Cluster(tmp_path, nodes=3, reads_drives=True, combines_daemons=True, stored_format=4)
+    cluster = Cluster(tmp_path, nodes=3, reads_drives=True, combines_daemons=True)
     encryption.configure(cluster)
     with cluster:
-        written = fill(cluster, "b", 50)
+        written = fill_with_links(cluster, "b", 50)
         cluster.stop()
-        cluster.configure_cluster("objstore", "stored_format", 6)
         cluster.start()
         assert convert(cluster, "b", killed_after=3).returncode == -9
         status, _, body = cluster.request("GET", "/b/049")

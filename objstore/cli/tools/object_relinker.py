@@ -1,7 +1,7 @@
 """objstore-object-relinker: does one node's part of the manual procedure for increasing a partition power.
 
-`relink` links every file into its partition under the next power
-ahead of time. `cleanup` does at once what the object replicator would do over its next passes. See doc/formats/objects.md.
+`relink` links every file into its partition under the next power ahead of time. `cleanup` does at once what the object
+replicator would do over its next passes. See doc/formats/objects.md.
 """
 
 import argparse

@@ -28,7 +28,10 @@ def reason(what, node, text, severity="DEGRADED"):
 def report(name, *reasons, lost=()):
     drive = {"name": "d1", "problem": "", "size_bytes": 100, "free_bytes": 50, "leaving": 0}
     node = {"name": name, "state": "ready", "drives": [drive], "daemons": []}
-    return {"reasons": list(reasons), "nodes": [node], "lost": list(lost)}
+    lists = ("lost_elsewhere", "read_only", "stale", "event_targets", "replicated_buckets", "bucket_moves")
+    verification = {"known_age_s": None, "drives": 0, "unverified": [], "unknown": []}
+    rest = {**dict.fromkeys(lists, []), "drives_silent": 0, "verification": verification}
+    return {"reasons": list(reasons), "nodes": [node], "lost": list(lost), **rest}
 
 
 def others(**reports):
