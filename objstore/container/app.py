@@ -182,7 +182,7 @@ def _put(service: ContainerService, request: Request) -> Response:
     if path.obj is not None:
         return rows.put_row(service, request, path)
     service.node.check_free_space(path, request)
-    if shard_range.is_report(request.header):
+    if shard_range.is_of_ranges(request.header):
         return shards.put_shard_ranges(service, request, path)
     return put.put_container(service, request, path)
 

@@ -19,7 +19,6 @@ from objstore.db.container.stat import ContainerStat
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.wsgi.request import Request
 from objstore.wire import name_claim
-from objstore.wire.container_change import may_create
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.update_targets import UpdateTarget
 
@@ -76,10 +75,8 @@ class ContainerService:
         """Raises BadRequest if the metadata exceeds the limits of a container."""
         meta.check_limits(metadata, META_PREFIX, self.node.limits)
 
-    def may_create(self, request: Request, account: str) -> bool:
-        """Returns whether a row or shard range creates its container if the container is missing."""
-        if may_create(request.header):
-            return True
+    def may_create(self, account: str) -> bool:
+        """Returns whether a row creates its container if the container is missing."""
         return self.node.is_auto_created(account) and not account.startswith(SHARDS_PREFIX)
 
     def policy_of(self, request: Request, header: str = POLICY_INDEX) -> int | None:

@@ -84,7 +84,7 @@ def _accepted_loss(request: Request, *, is_row: bool) -> Loss:
     if (
         (is_row and method != CLAIM)
         or method in _OF_ROWS
-        or (method == "PUT" and shard_range.is_report(request.header))
+        or (method == "PUT" and shard_range.is_of_ranges(request.header))
     ):
         return Loss.SETTINGS
     if (stated := request.header(ACCEPTS_LOSS)) in _ACCEPTED:

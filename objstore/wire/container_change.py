@@ -27,10 +27,6 @@ Strong consistency adds:
                                                      (consistency/times.py).
     < X-Objstore-Reopened: yes                     with 409: the container was reopened after a DELETE's Closed-At
     < PUT, DELETE: X-Objstore-Listed (update_targets.py), and no 404 for a missing account
-
-A row or a shard range creates its container if that is in a system account, or if the request has
-
-    > X-Backend-Auto-Create: true
 """
 
 from collections.abc import Mapping
@@ -91,7 +87,3 @@ def keeps_timestamp(header: Header) -> bool:
 
 def is_final(header: Header) -> bool:
     return is_true(header(_FINAL))
-
-
-def may_create(header: Header) -> bool:
-    return is_true(header("x-backend-auto-create"))

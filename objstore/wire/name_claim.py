@@ -1,4 +1,4 @@
-"""CLAIM, which stores the row of a bucket name's claim unless the name has one. This is an extension.
+"""CLAIM, which stores the row of a bucket name's claim unless the name has one.
 
     CLAIM /device/partition/account/container/<name>/<claimant>
         the headers of a row's PUT (container_update.py)

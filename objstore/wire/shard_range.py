@@ -1,21 +1,19 @@
 """Shard ranges, which map the rows of a container that is too large for one database to other containers.
 
     > GET /device/partition/account/container?states=listing
-    > X-Backend-Record-Type: shard                       list ranges instead of objects; auto: only if sharded
+    > X-Backend-Record-Type: shard                       list ranges instead of objects
     > X-Backend-Record-Shard-Format: namespace           only name, lower and upper; by default, all fields
-    > X-Backend-Include-Deleted: true                    include deleted ranges
     > X-Backend-Override-Deleted: true                   respond even if the container is deleted
-    > X-Backend-Override-Shard-Name-Filter: sharded      if the container is sharded, ignore marker and includes
 
-    < 200, X-Backend-Record-Type: shard; the format and the filter override are echoed as they were applied
+    < 200, X-Backend-Record-Type: shard; the format is echoed
     < a JSON list of ranges
 
-    > PUT /device/partition/account/container            a report of ranges from a shard or the sharder
+    > PUT /device/partition/account/container            a report of ranges
     > X-Backend-Record-Type: shard
     > X-Backend-Objstore-Counts-Only: yes                update only the counts, and only of ranges that are stored
     > a JSON list of ranges
 
-    < 201, 202; 404 if the container does not exist and may not be created
+    < 202; 404 if the container does not exist
     < X-Objstore-Later                                   a managed root has kept other counts, with this timestamp
     < a JSON list of names                               the reported shards that have left a managed root's map
 
@@ -26,8 +24,7 @@
     < a JSON list of rows as in an UPDATE (container_update.py), tombstones included
 
 `states` is a comma-separated list of state names. The aliases `listing`, `updating` and `auditing` select the ranges
-that are read, written and audited. marker, end_marker and reverse work as for objects, and `includes` selects only the
-range that covers the given name.
+that are read, written and audited. marker, end_marker and reverse work as for objects.
 
 A range covers lower < name <= upper, where '' is unbounded. `timestamp` versions lower, upper and deleted;
 `meta_timestamp` versions the counts; and `state_timestamp` versions state and epoch. A container's own range is the one
@@ -50,7 +47,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.wire.container_info import RECORD_TYPE
 from objstore.wire.header_values import Header
 
-_FORMAT, _OVERRIDE_FILTER = "x-backend-record-shard-format", "x-backend-override-shard-name-filter"
+_FORMAT = "x-backend-record-shard-format"
 _COUNTS_ONLY = "x-backend-objstore-counts-only"
 ROWS = "objstore-row"
 WANTS_ROWS, OF_RANGES = (title(RECORD_TYPE), ROWS), (title(RECORD_TYPE), "shard")
@@ -124,7 +121,7 @@ class ShardRange(NamedTuple):
 
 
 def shard_range_of(item: Any) -> ShardRange:
-    """Parses a JSON object, with defaults for the fields that older senders omit. Raises BadRequest."""
+    """Parses a JSON object, in which missing numbers have defaults. Raises BadRequest."""
     if not isinstance(item, Mapping):
         raise BadRequest("Invalid shard range: not an object")
     try:
@@ -180,41 +177,26 @@ def wants_rows(header: Header) -> bool:
     return header(RECORD_TYPE) == ROWS
 
 
-def is_report(header: Header) -> bool:
-    """Returns whether a PUT carries ranges."""
+def is_of_ranges(header: Header) -> bool:
+    """Returns whether a GET requests ranges, or a PUT carries them."""
     return (header(RECORD_TYPE) or "").lower() == "shard"
-
-
-def requests_ranges(header: Header, is_sharded: bool) -> bool:
-    """Returns whether a GET requests ranges. is_sharded is true for a sharded or sharding container."""
-    kind = (header(RECORD_TYPE) or "").lower()
-    return kind == "shard" or (kind == "auto" and is_sharded)
 
 
 def overrides_deleted(header: Header) -> bool:
     return is_true(header("x-backend-override-deleted")) and bool(header(RECORD_TYPE))
 
 
-def includes_deleted(header: Header) -> bool:
-    return is_true(header("x-backend-include-deleted"))
-
-
 class RangeFormat(NamedTuple):
-    """The format of a response with ranges. is_full includes all fields; is_unfiltered includes all ranges."""
+    """The format of a response with ranges. is_full includes all fields."""
 
     is_full: bool
-    is_unfiltered: bool
 
     @classmethod
-    def to(cls, header: Header, sharding_state: str) -> RangeFormat:
-        return cls(
-            (header(_FORMAT) or "full").lower() != "namespace",
-            (header(_OVERRIDE_FILTER) or "").lower() == sharding_state == "sharded",
-        )
+    def to(cls, header: Header) -> RangeFormat:
+        return cls((header(_FORMAT) or "full").lower() != "namespace")
 
     def headers(self) -> dict[str, str]:
-        found = {RECORD_TYPE: "shard", _FORMAT: "full" if self.is_full else "namespace"}
-        return found | {_OVERRIDE_FILTER: "true"} if self.is_unfiltered else found
+        return {RECORD_TYPE: "shard", _FORMAT: "full" if self.is_full else "namespace"}
 
     def encode(self, ranges: Iterable[ShardRange]) -> bytes:
         return json.dumps([self._item(item) for item in ranges]).encode()

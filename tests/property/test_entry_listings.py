@@ -11,8 +11,8 @@ import pytest
 from objstore.core.entries import key_of
 from objstore.db import rows as stored_rows
 from objstore.db.container import current
-from objstore.db.container.broker import read_info
 from objstore.db.container.listing import read_listing, read_page
+from objstore.db.container.stat import read_info
 from objstore.db.merge import merge_objects
 from objstore.db.rows import merge_object_rows
 from objstore.http.wsgi.response import Response

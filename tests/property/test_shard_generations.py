@@ -8,7 +8,7 @@ import pytest
 
 from objstore.core.timestamp import Timestamp
 from objstore.db.container import generations, shards
-from objstore.db.container.broker import initialize
+from objstore.db.container.stat_changes import initialize
 from objstore.runtime.disk.sql import Connection
 from objstore.wire.shard_range import ShardState
 

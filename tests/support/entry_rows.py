@@ -9,8 +9,8 @@ from objstore.core.timestamp import Timestamp, decode, encode
 from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE
 from objstore.db import listing_row
 from objstore.db.connection import chexor
-from objstore.db.container.broker import initialize
 from objstore.db.container.listing import read_listing
+from objstore.db.container.stat_changes import initialize
 from objstore.db.merge import merge_objects
 from objstore.db.rows import merge_object_rows
 from objstore.runtime.disk.sql import Connection

@@ -13,7 +13,7 @@ from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
 from objstore.db.container import shards
-from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerState, RowsRetired, page_of
+from objstore.db.container.broker import SHARDED, UNSHARDED, ContainerState, RowsRetired, page_of
 from objstore.db.container.listing import ListingPage
 from objstore.db.container.moved import spans_policies
 from objstore.db.container.stat import ContainerStat
@@ -72,6 +72,7 @@ def get(service: ContainerService, request: Request) -> Response:
     media_type = media_type_of(request)
     policy_index = service.policy_of(request)
     is_complete, with_seal = is_quorum_read(request), request.header(SEAL) is not None
+    wants_ranges = shard_range.is_of_ranges(request.header)
 
     def listed_policy(info: ContainerStat) -> int | None:
         if spans_policies(info.account, info.metadata):
@@ -80,7 +81,7 @@ def get(service: ContainerService, request: Request) -> Response:
 
     def read_page(connection: Connection, state: ContainerState) -> ListingPage | None:
         is_refused = state.is_gone and not _overrides_deletion(request, state)
-        if is_refused or state.is_retired or _requests_ranges(request, state) or shard_range.wants_rows(request.header):
+        if is_refused or state.is_retired or wants_ranges or shard_range.wants_rows(request.header):
             return None
         is_compared = is_complete and _has_comparable_pages(state)
         return page_of(connection, selection, listed_policy(state.info), with_unshown=is_compared, with_seal=with_seal)
@@ -93,8 +94,8 @@ def get(service: ContainerService, request: Request) -> Response:
         headers = backend_headers(info) | _digest_headers(request, state)
         if not info.is_deleted:
             add_live_headers(headers, state)
-        if _requests_ranges(request, state):
-            return shard_ranges(request, broker, state, selection, headers)
+        if wants_ranges:
+            return shard_ranges(request, broker, selection, headers)
         if shard_range.wants_rows(request.header):
             if is_complete:
                 with suppress(InsufficientStorage):
@@ -162,10 +163,6 @@ def add_live_headers(headers: dict[str, str], state: ContainerState) -> None:
     headers["last-modified"] = http_date(Timestamp.parse(put).ceil_seconds)
     if info.metadata:
         headers.update(metadata_headers.sent(meta.live(meta.parse(info.metadata))))
-
-
-def _requests_ranges(request: Request, state: ContainerState) -> bool:
-    return shard_range.requests_ranges(request.header, state.sharding in (SHARDING, SHARDED))
 
 
 def _has_comparable_pages(state: ContainerState) -> bool:

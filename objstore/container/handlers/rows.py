@@ -52,7 +52,7 @@ def claim(service: ContainerService, request: Request) -> Response:
         try:
             found = broker.add_if_first(row, rivals)
         except NotFound:
-            if not service.may_create(request, path.account):
+            if not service.may_create(path.account):
                 raise
             names, index = (path.account, path.container), row.storage_policy_index
             service.template.create(broker, *names, request.timestamp(), index, {}, may_stay_unbuilt=True)
@@ -170,7 +170,7 @@ def _added(
         add()
     except NotFound:
         assert path.account is not None and path.container is not None
-        if not service.may_create(request, path.account):
+        if not service.may_create(path.account):
             return False
         broker.create(path.account, path.container, timestamp, service.node.clock.now(), service.row_policy(request))
         service.note_change(path, broker)

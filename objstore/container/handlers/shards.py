@@ -7,9 +7,8 @@ from objstore.container.service import ContainerService
 from objstore.core.http.headers import LATER
 from objstore.core.listing import Selection
 from objstore.core.names import BackendPath
-from objstore.core.policy import LEGACY_INDEX
 from objstore.db.container import shards
-from objstore.db.container.broker import ContainerBroker, ContainerState
+from objstore.db.container.broker import ContainerBroker
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, plain
@@ -19,13 +18,11 @@ from objstore.wire.request import POLICY_INDEX
 from objstore.wire.shard_range import ShardRange
 
 
-def shard_ranges(
-    request: Request, broker: ContainerBroker, state: ContainerState, selection: Selection, headers: dict[str, str]
-) -> Response:
+def shard_ranges(request: Request, broker: ContainerBroker, selection: Selection, headers: dict[str, str]) -> Response:
     """Returns a 200 with the requested shard ranges."""
-    reply = shard_range.RangeFormat.to(request.header, state.sharding)
-    ranges, own, generation = broker.shard_table(with_deleted=shard_range.includes_deleted(request.header))
-    found = _selected(request, ranges, own, selection, reply.is_unfiltered)
+    reply = shard_range.RangeFormat.to(request.header)
+    ranges, own, generation = broker.shard_table()
+    found = _selected(request, ranges, own, selection)
     headers |= reply.headers() | ({SHARD_GENERATION: generation} if generation else {})
     headers["content-type"] = JSON
     return Response(HTTPStatus.OK, headers, reply.encode(found))
@@ -46,19 +43,13 @@ def remaining_rows(
 
 
 def put_shard_ranges(service: ContainerService, request: Request, path: BackendPath) -> Response:
-    """Merges a list of shard ranges, and creates a missing container if the request allows that."""
+    """Merges a list of shard ranges."""
     timestamp = request.timestamp()
-    policy_index = service.policy_of(request)
     ranges = [shard_range.shard_range_of(item) for item in json_list(request)]
     items = service.metadata_of(request, timestamp)
     broker = service.broker(path)
-    assert path.account is not None and path.container is not None
-    is_created = False
     if not broker.exists:
-        if not service.may_create(request, path.account):
-            return plain(HTTPStatus.NOT_FOUND, "No such container")
-        index = LEGACY_INDEX if policy_index is None else policy_index
-        is_created = broker.create(path.account, path.container, timestamp, service.node.clock.now(), index)
+        return plain(HTTPStatus.NOT_FOUND, "No such container")
     if items:
         broker.post(None, items, service.check_metadata)
     result = shards.CountsResult()
@@ -72,14 +63,13 @@ def put_shard_ranges(service: ContainerService, request: Request, path: BackendP
         headers |= {SHARD_GENERATION: result.generation, "content-type": JSON}
         headers |= {LATER: result.later} if result.later else {}
         return Response(HTTPStatus.ACCEPTED, headers, json.dumps(result.removed).encode())
-    return plain(HTTPStatus.CREATED if is_created else HTTPStatus.ACCEPTED, headers=headers)
+    return plain(HTTPStatus.ACCEPTED, headers=headers)
 
 
 def _selected(
-    request: Request, ranges: list[ShardRange], own: ShardRange | None, selection: Selection, is_unfiltered: bool
+    request: Request, ranges: list[ShardRange], own: ShardRange | None, selection: Selection
 ) -> list[ShardRange]:
-    query = request.query
-    states, with_own, fill = shard_range.states_of(query.get("states", ""))
+    states, with_own, fill = shard_range.states_of(request.query.get("states", ""))
     if with_own and own is not None:
         ranges = sorted([*ranges, own], key=lambda item: item.order)
     if states:
@@ -87,16 +77,11 @@ def _selected(
     after, before = selection.marker, selection.end_marker
     if selection.reverse:
         after, before = before, after
-    includes = query.get("includes", "")
-    if is_unfiltered:
-        after = before = includes = ""
-    if includes:
-        return [item for item in ranges if item.covers(includes)][:1]
     ranges = [
         it for it in ranges if (it.with_stored_bounds() if selection.is_of_versions else it).overlaps(after, before)
     ]
     if fill:
         ranges = shards.with_gap_filled(ranges, own, after, before)
-    if selection.reverse and not is_unfiltered:
+    if selection.reverse:
         ranges.reverse()
     return ranges

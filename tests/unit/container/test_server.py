@@ -227,7 +227,6 @@ def sharding(app):
         "direct-get-auditing",
         "direct-get-cleaved",
         "direct-get-namespace",
-        "direct-get-includes",
         "direct-bad-state",
     ],
 )
@@ -259,14 +258,10 @@ def test_the_location_of_a_redirect_is_quoted(sharding):
     assert answer.status == 301 and answer.headers["location"].endswith("/k04%20x")
 
 
-def test_shard_is_made_by_its_range_when_allowed(app):
-    exchange = recorded("sharder-1")
-    request = exchange["request"]
+def test_a_report_of_ranges_creates_no_container(app):
+    request = recorded("sharder-1")["request"]
     headers = {k: v for k, v in request["headers"] if k != "Host"}
-    assert call(app, "PUT", request["path"], headers, request["body"].encode()).status == 201
-    refused = {k: v for k, v in headers.items() if k != "X-Backend-Auto-Create"}
-    other = request["path"].replace("-0", "-9")
-    assert call(app, "PUT", other, refused, request["body"].encode()).status == 404
+    assert call(app, "PUT", request["path"], headers, request["body"].encode()).status == 404
 
 
 def test_synced_container_has_a_link_while_it_lives(app, tmp_path):
