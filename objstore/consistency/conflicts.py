@@ -15,8 +15,8 @@ Each kind of write supplies its findings. They may send requests, so none is eva
     kind of write                       limit                  loop
     without an order among proxies      ATTEMPTS               proxy/write/timestamps.py
     in the order of real time           CONTENTION_TIMEOUT_S   proxy/handlers/object_change.py
-    a new entry of a key                CONTENTION_TIMEOUT_S   proxy/handlers/entry_additions.py
     under promises, also during a move  ATTEMPTS               proxy/consistency/conditional_write.py
+    a new entry of a key                CONTENTION_TIMEOUT_S   the same, with proxy/handlers/entry_additions.py
     a mark on an upload's record        CONTENTION_TIMEOUT_S   object_layer/upload_marks.py
     a DELETE with legacy versioning     CONTENTION_TIMEOUT_S   object_layer/legacy.py
 

@@ -16,9 +16,8 @@ timestamp, which supersedes it. Before a POST, and before a 412, it is committed
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
-from functools import partial
 from itertools import count
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from objstore.consistency.conflicts import (
     ATTEMPTS,
@@ -38,7 +37,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.backoff import backoff_s
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.consistency.promised_read import can_promise_at_once, filter_refusal, read_and_promise
-from objstore.proxy.consistency.promises import PROMISE_TIMEOUT_S, PromiseOutcome, PromiseRound
+from objstore.proxy.consistency.promises import PROMISE_TIMEOUT_S, PromiseOutcome, PromiseResults, PromiseRound
 from objstore.proxy.consistency.removal_check import RemovalCheck
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.table import reader_of
@@ -118,129 +117,163 @@ class WriteAttempt(NamedTuple):
         return write.quorum.success_count + same_count < write.quorum.quorum
 
 
-def write_under_promises(
-    admit: Callable[[], WriteAttempt | Response],
-    write: Callable[[WriteAttempt], ReplicatedWrite],
-    end_attempt: Callable[[ReplicatedWrite], bool] = may_be_stored,
-) -> Sent | Response:
-    """Repeats a write that is too late for its promises. Returns the timestamp and the result, or a final response.
-
-    admit: Obtains the promises for one attempt.
-    write: Sends that attempt.
-    end_attempt: Is called after each write, and returns whether a server may have stored it.
-    """
-    attempts = WriteAttempts(ATTEMPTS)
-    while True:
-        attempt = admit()
-        if isinstance(attempt, Response):
-            return attempt
-        written = write(attempt)
-        outcome = _decided(attempts, attempt, written, is_possibly_stored=end_attempt(written))
-        if outcome is ConflictOutcome.STANDS:
-            return Sent(attempt.stamp, written)
-        if outcome is not ConflictOutcome.RETRIED:
-            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-
-
-def _decided(
-    attempts: WriteAttempts, attempt: WriteAttempt, written: ReplicatedWrite, *, is_possibly_stored: bool
-) -> ConflictOutcome:
-    """A write that may be stored is not retried, because another read could fail its condition on that very write."""
-    may_have_lost, is_late = attempt.may_have_lost(written), attempt.is_promised and written.status in TOO_LATE
-    return attempts.decide(
-        stands=lambda: not (may_have_lost or is_late), may_be_read=lambda: may_have_lost or is_possibly_stored
-    )
+WriteSender = Callable[[WriteAttempt], ReplicatedWrite]
+"""Sends one attempt of a write to the object's servers."""
 
 
 class PromisedWrite(ABC):
-    """The steps of a write under promises, and the choice of its timestamp.
+    """The steps of a write under promises. A subclass reads the object, and requests the promises.
 
-    A subclass reads the object and obtains the promises, in one policy or in both of a move (proxy/moves/write.py).
+    subclass            promises of                       module
+    ConditionalWrite    an object in one policy           this one
+    SpanningWrite       an object in both of a move       proxy/moves/write.py
+    EntryAddition       a key, in one policy or in both   proxy/handlers/entry_additions.py
     """
 
-    def __init__(self, services: Services, request: Request, removal: RemovalCheck | None) -> None:
+    follows_moves: ClassVar[bool]
+    """Whether the write itself notices a move of its container that begins while it runs."""
+
+    def __init__(self, services: Services, request: Request, policy_index: int, fixed: Timestamp | None) -> None:
+        """Takes the policy that stores the write, and the timestamp if the sender has chosen it."""
         self._services = services
         self._request = request
-        self._removal = removal
+        self._policy_index = policy_index
+        self._fixed = fixed
+        self._attempts = WriteAttempts()
+        self._held: dict[int, PromiseRound] = {}
+        """The rounds whose promises the current attempt holds, by policy index."""
         self._unsettled = ZERO
         """The timestamp of the latest in-doubt write that the last promises have revealed."""
-        self._read_count = 0
 
-    @property
-    @abstractmethod
-    def last_change(self) -> Timestamp:
-        """The timestamp of the name's latest write or deletion, as of the last evaluate()."""
-
-    @abstractmethod
     def evaluate(self) -> Response | None:
         """Returns the error response if a condition fails or cannot be evaluated, and otherwise None."""
+        refusal = self._evaluate()
+        if refusal is None or refusal.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return refusal
+        return self._confirm(refusal)
 
-    @abstractmethod
-    def execute(self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]) -> Sent | Response:
-        """Calls write() under promises. Returns the timestamp and the result, or a final response."""
+    def execute(self, write: WriteSender) -> Sent | Response:
+        """Calls write() until an attempt stands. Returns its timestamp and its result, or a final response."""
+        self._attempts = self._new_attempts()
+        while True:
+            attempt = self.admit()
+            if isinstance(attempt, Response):
+                return attempt
+            written = write(attempt)
+            outcome = self._conclude(attempt, written)
+            if outcome is ConflictOutcome.STANDS:
+                return Sent(attempt.stamp, written)
+            if outcome is not ConflictOutcome.RETRIED:
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
-    def admit(self, fixed: Timestamp | None) -> WriteAttempt | Response:
-        """Obtains the promises and returns the attempt, or a final response. `fixed` is a timestamp already chosen."""
+    def admit(self) -> WriteAttempt | Response:
+        """Obtains the promises and returns the attempt, or a final response."""
+        self._held = {}
+        if (decided := self._admit_at_once()) is not None:
+            return decided
         give_up_s, is_post = running_s() + CONTENTION_TIMEOUT_S, self._request.method == "POST"
         late_count = 0
         for retry_count in count():
-            if (ended := self._prepare(fixed)) is not None:
+            if (ended := self._prepare()) is not None:
                 return ended
-            stamp = self._timestamp(fixed)
+            if isinstance(stamp := self._timestamp(), Response):
+                return stamp
             started_s = green.monotonic()
             outcome = self._promise(stamp)
             round_s = green.monotonic() - started_s
             if outcome is PromiseOutcome.GIVEN:
-                if self._supersedes_unsettled(stamp):
-                    return self._promised_attempt(stamp, started_s)
-                self._withdraw(stamp)
-                if (fixed is not None or is_post) and not self._resolve():  # A new timestamp would supersede it.
+                if (decided := self._promised_attempt(stamp, started_s)) is not None:
+                    return decided
+                if (self._fixed is not None or is_post) and not self._resolve():  # A new timestamp would supersede it.
                     break
             # The next read finds out whether servers that have missed the timeout are gone or only slow.
             late_count += outcome is PromiseOutcome.NO_QUORUM
             is_slow = round_s >= PROMISE_TIMEOUT_S and late_count < _SLOW_ROUNDS_MAX
-            if (outcome is PromiseOutcome.NO_QUORUM and not is_slow) or running_s() > give_up_s:
+            is_hopeless = (outcome is PromiseOutcome.NO_QUORUM and not is_slow) or running_s() > give_up_s
+            if is_hopeless or not self._back_off(retry_count, round_s):
                 break
-            green.sleep(backoff_s(retry_count, round_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
-    def _promised_attempt(self, stamp: Timestamp, started_s: float) -> WriteAttempt | Response:
-        """Returns the attempt that has its promises, unless a filter protects the in-doubt write that it supersedes."""
-        if self._unsettled.is_set() and isinstance(check := self._request.environ.get(CONDITION), OverwriteCondition):
-            if (refusal := check.before_superseding(self._unsettled)) is not None:
-                self._withdraw(stamp)
+    def _promised_attempt(self, stamp: Timestamp, started_s: float) -> WriteAttempt | Response | None:
+        """Returns the attempt that has its promises, unless an in-doubt write is in its way. It then releases them.
+
+        Such a write could appear below a POST, or above a write with an earlier timestamp. A filter may also refuse to
+        have it superseded.
+        """
+        if self._unsettled.is_set():
+            if stamp <= self._unsettled or self._request.method == "POST":
+                self._release(stamp)
+                return None
+            check = self._request.environ.get(CONDITION)
+            if isinstance(check, OverwriteCondition) and (refusal := check.before_superseding(self._unsettled)):
+                self._release(stamp)
                 return refusal
         return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
 
-    def _supersedes_unsettled(self, stamp: Timestamp) -> bool:
-        """An in-doubt write could appear below a POST, or above a write with an earlier timestamp."""
-        return not self._unsettled.is_set() or (stamp > self._unsettled and self._request.method != "POST")
+    def _release(self, stamp: Timestamp, *, keeps_own: bool = False) -> None:
+        """Releases the held promises. With keeps_own, those of the policy that stores the write stay."""
+        for index in [each for each in self._held if not keeps_own or each != self._policy_index]:
+            promises = self._held.pop(index)
+            promises.withdraw(stamp, promises.given)
+
+    def _decided(self, attempt: WriteAttempt, written: ReplicatedWrite, *, is_possibly_stored: bool) -> ConflictOutcome:
+        """A write that may be stored is not retried, because another read could fail its condition on that write."""
+        may_have_lost, is_late = attempt.may_have_lost(written), attempt.is_promised and written.status in TOO_LATE
+        return self._attempts.decide(
+            stands=lambda: not (may_have_lost or is_late), may_be_read=lambda: may_have_lost or is_possibly_stored
+        )
 
     def _after(self, *stored: Timestamp) -> Timestamp:
         """Returns a new timestamp that follows these, and the latest in-doubt write."""
         return timestamp_after(self._services.clock, self._unsettled, *stored)
 
+    # The steps that a subclass may replace
+
+    def _new_attempts(self) -> WriteAttempts:
+        return WriteAttempts(ATTEMPTS)
+
+    def _admit_at_once(self) -> WriteAttempt | Response | None:
+        """Works like admit() in one round. Returns None, and keeps no promise, if that does not decide the write."""
+        return None
+
+    def _back_off(self, retry_count: int, round_s: float) -> bool:
+        """Pauses after a round of promises that has admitted no write. Returns False to give up instead."""
+        green.sleep(backoff_s(retry_count, round_s))
+        return True
+
     @abstractmethod
-    def _prepare(self, fixed: Timestamp | None) -> WriteAttempt | Response | None:
+    def _evaluate(self) -> Response | None:
+        """Reads the object, and works like evaluate() for the state that it finds."""
+
+    @abstractmethod
+    def _confirm(self, refusal: Response) -> Response | None:
+        """Returns the result of evaluate() once no in-doubt write can take effect after this refusal."""
+
+    @abstractmethod
+    def _prepare(self) -> WriteAttempt | Response | None:
         """Evaluates the conditions. Returns None if the write needs promises, and otherwise the result of admit()."""
 
     @abstractmethod
-    def _timestamp(self, fixed: Timestamp | None) -> Timestamp: ...
+    def _timestamp(self) -> Timestamp | Response:
+        """Returns the timestamp for the next promises, or a final response if the write can have none."""
 
     @abstractmethod
     def _promise(self, stamp: Timestamp) -> PromiseOutcome:
-        """Requests the promises, and sets `_unsettled`. It keeps none unless the outcome is GIVEN."""
-
-    @abstractmethod
-    def _withdraw(self, stamp: Timestamp) -> None: ...
+        """Requests the promises, and sets `_unsettled`. `_held` has them if the outcome is GIVEN, and is else empty."""
 
     @abstractmethod
     def _resolve(self) -> bool:
-        """Commits or aborts the in-doubt writes. Returns False if one remains."""
+        """Commits or aborts the in-doubt writes. Returns False if the outcome of one is still unknown."""
+
+    @abstractmethod
+    def _conclude(self, attempt: WriteAttempt, written: ReplicatedWrite) -> ConflictOutcome:
+        """Decides an attempt that has been sent, and releases the promises that it no longer needs."""
 
 
 class ConditionalWrite(PromisedWrite):
     """The conditional write of one request, in one policy."""
+
+    follows_moves = False
 
     def __init__(
         self,
@@ -248,43 +281,34 @@ class ConditionalWrite(PromisedWrite):
         place: RingLocation,
         request: Request,
         headers: Headers,
+        fixed: Timestamp | None,
+        removal: RemovalCheck | None,
         *,
         use_replication: bool,
-        removal: RemovalCheck | None = None,
     ) -> None:
         """Takes the headers of the write without its conditions, and the removal check if that is one of them."""
-        super().__init__(services, request, removal)
+        assert place.policy is not None
+        super().__init__(services, request, place.policy.index, fixed)
         self._place = place
         self._read_headers = headers
+        self._removal = removal
         self._use_replication = use_replication
         self._promises = PromiseRound(services, place, headers, use_replication=use_replication)
         self._resolver = InDoubtResolver(services, place, headers, use_replication=use_replication)
         self._seen = NOTHING
+        self._read_count = 0
         self._has_read = False
 
     @property
     def last_change(self) -> Timestamp:
+        """The timestamp of the name's latest write or deletion, as of the last evaluate()."""
         return self._seen.touched
 
-    def evaluate(self) -> Response | None:
-        refusal = self._evaluate()
-        if refusal is None or refusal.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            return refusal
-        resolved = self._resolver.run()
-        if resolved is None:
-            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        return refusal if self._seen.covers(resolved) else self._evaluate()
-
-    def admit(self, fixed: Timestamp | None) -> WriteAttempt | Response:
-        is_first = fixed is None and not self._read_count
-        if is_first and can_promise_at_once(self._request) and self._promises.reaches_all():
-            if (decided := self._admit_at_once(self._after())) is not None:
-                return decided
-        return super().admit(fixed)
-
-    def _admit_at_once(self, stamp: Timestamp) -> WriteAttempt | Response | None:
-        """Works like admit() in one round. Returns None, and keeps no promise, if that does not decide the write."""
-        promises = self._promises
+    def _admit_at_once(self) -> WriteAttempt | Response | None:
+        promises, is_first = self._promises, self._fixed is None and not self._read_count
+        if not (is_first and can_promise_at_once(self._request) and promises.reaches_all()):
+            return None
+        stamp = self._after()
         read = read_and_promise(self._services, self._place, promises, self._request, stamp)
         if read is None:
             return None
@@ -293,13 +317,9 @@ class ConditionalWrite(PromisedWrite):
         if refusal is not None or not read.given:
             promises.withdraw(stamp, read.given)
             return refusal if read.is_settled else None
-        outcome = promises.accept(stamp, self._seen, read.results, has_body=self._request.method == "PUT")
-        self._unsettled, self._has_read = promises.unsettled, False
-        if outcome is PromiseOutcome.GIVEN:
-            if self._supersedes_unsettled(stamp):
-                return self._promised_attempt(stamp, read.started_s)
-            self._withdraw(stamp)
-        return None
+        self._has_read = False
+        is_given = self._promise(stamp, read.results) is PromiseOutcome.GIVEN
+        return self._promised_attempt(stamp, read.started_s) if is_given else None
 
     def _evaluate(self) -> Response | None:
         self._read_count += 1
@@ -326,9 +346,15 @@ class ConditionalWrite(PromisedWrite):
         self._has_read = refusal is None
         return refusal
 
-    def _prepare(self, fixed: Timestamp | None) -> WriteAttempt | Response | None:
+    def _confirm(self, refusal: Response) -> Response | None:
+        resolved = self._resolver.run()
+        if resolved is None:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return refusal if self._seen.covers(resolved) else self._evaluate()
+
+    def _prepare(self) -> WriteAttempt | Response | None:
         # The last read can be reused, because servers promise nothing if the object has changed since.
-        refusal = None if self._has_read else self.evaluate()
+        refusal, fixed = None if self._has_read else self.evaluate(), self._fixed
         self._has_read = False
         if refusal is None and fixed is not None and fixed <= self._seen.touched:
             return WriteAttempt(fixed) if self._needs_no_promise(fixed) else failure(HTTPStatus.CONFLICT)
@@ -341,31 +367,31 @@ class ConditionalWrite(PromisedWrite):
         """
         return self._removal is not None and self._removal.is_superseded(stamp) and not is_conditional(self._request)
 
-    def _timestamp(self, fixed: Timestamp | None) -> Timestamp:
-        return fixed or self._after(self._seen.touched)
+    def _timestamp(self) -> Timestamp:
+        return self._fixed or self._after(self._seen.touched)
 
-    def _promise(self, stamp: Timestamp) -> PromiseOutcome:
-        outcome = self._promises.acquire(stamp, self._seen, has_body=self._request.method == "PUT")
-        self._unsettled = self._promises.unsettled
+    def _promise(self, stamp: Timestamp, results: PromiseResults | None = None) -> PromiseOutcome:
+        """Takes the responses if the read has already requested the promises."""
+        promises, has_body = self._promises, self._request.method == "PUT"
+        if results is None:
+            outcome = promises.acquire(stamp, self._seen, has_body=has_body)
+        else:
+            outcome = promises.accept(stamp, self._seen, results, has_body=has_body)
+        self._unsettled = promises.unsettled
+        if outcome is PromiseOutcome.GIVEN:
+            self._held[self._policy_index] = promises
         return outcome
-
-    def _withdraw(self, stamp: Timestamp) -> None:
-        self._promises.withdraw(stamp, self._promises.given)
 
     def _resolve(self) -> bool:
         return self._resolver.run() is not None
 
-    def execute(self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]) -> Sent | Response:
-        return write_under_promises(partial(self.admit, fixed), partial(self._write, write))
-
-    def _write(self, write: Callable[[WriteAttempt], ReplicatedWrite], attempt: WriteAttempt) -> ReplicatedWrite:
-        """Sends one attempt. A server that refuses it keeps its promise, which would block the next writer."""
-        written = write(attempt)
-        if attempt.is_promised and not may_be_applied(written, self._request.method):
-            self._withdraw(attempt.stamp)
+    def _conclude(self, attempt: WriteAttempt, written: ReplicatedWrite) -> ConflictOutcome:
+        """A server that has refused the attempt keeps its promise, which would block the next writer."""
+        if not may_be_applied(written, self._request.method):
+            self._release(attempt.stamp)
         elif attempt.is_promised and green.monotonic() < attempt.promised_s + EXCLUSIVE_S:
             # While the promises hold, a later timestamp is not merely that of a POST, so it supersedes this write.
             refusals = [reply for reply in written.replies if not is_success(reply.status)]
             later = {reply.device for reply in refusals if timestamp_in(reply.headers, CHANGED) > attempt.stamp}
             self._promises.withdraw(attempt.stamp, [node for node in self._promises.given if node.id in later])
-        return written
+        return self._decided(attempt, written, is_possibly_stored=may_be_stored(written))

@@ -9,7 +9,7 @@ A conditional write first reads the latest entry, and obtains the key's promises
 one round. So does every write while the bucket is moved, from both policies.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from http import HTTPStatus
 from random import randrange
 
@@ -31,12 +31,14 @@ from objstore.http.wsgi.response import Response, page
 from objstore.proxy.consistency.backoff import pause_before_retry
 from objstore.proxy.consistency.conditional_write import (
     TOO_LATE,
+    PromisedWrite,
     WriteAttempt,
+    WriteSender,
     is_conditional,
     may_be_stored,
 )
 from objstore.proxy.consistency.promised_read import PromisedRead, can_promise_at_once, filter_refusal, read_and_promise
-from objstore.proxy.consistency.promises import PROMISE_SPREAD_S
+from objstore.proxy.consistency.promises import PROMISE_SPREAD_S, PromiseOutcome
 from objstore.proxy.entries.promises import KeyPromises
 from objstore.proxy.entries.reads import KeyReader, LatestRead
 from objstore.proxy.entries.survey import EntriesUnavailable, KeySurvey, write_quorum_of
@@ -94,12 +96,18 @@ def withdraw_id(services: Services, changes: ObjectChanges, change: ObjectChange
     return is_success(written.status) or written.status == HTTPStatus.NOT_FOUND
 
 
-class EntryAddition:
-    """The addition of one request, whose change has an `addition`."""
+class EntryAddition(PromisedWrite):
+    """The addition of one request, whose change has an `addition`.
 
-    def __init__(self, services: Services, changes: ObjectChanges, change: ObjectChange) -> None:
+    check: May refuse a retry, because the bucket's settings can change while the write waits for others.
+    """
+
+    follows_moves = True
+
+    def __init__(self, services: Services, changes: ObjectChanges, change: ObjectChange, check: BeforeCommit) -> None:
         assert change.addition is not None
-        self._services = services
+        super().__init__(services, change.request, change.policy_index, change.addition.fixed)
+        self._check = check
         self._changes = changes
         self._change = change
         self._terms = change.addition
@@ -110,76 +118,74 @@ class EntryAddition:
         self._met = ZERO
         """The latest timestamp that a refusal has named."""
         self._original = self._terms.original
+        self._started_s = 0.0
+        """The monotonic time at which the current attempt began."""
 
     def evaluate(self) -> Response | None:
-        """Returns the error response if a condition fails or cannot be evaluated, and otherwise None."""
         try:
-            return self._checked(is_thorough=False) if self._is_conditional else None
+            return super().evaluate() if self._is_conditional else None
         except EntriesUnavailable:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
-    def execute(self, write: Callable[[WriteAttempt], ReplicatedWrite], check: BeforeCommit) -> Sent | Response:
-        """Calls write() until an attempt stands. It stores the entry whose id is the attempt's timestamp.
+    def execute(self, write: WriteSender) -> Sent | Response:
+        """write() stores the entry whose id is the attempt's timestamp."""
 
-        check: May refuse a retry, because the bucket's settings can change while the write waits for others.
-        """
+        def write_chosen(attempt: WriteAttempt) -> ReplicatedWrite:
+            self._request.environ.get(CHOSEN_ID, [])[:] = [attempt.stamp]
+            return write(attempt)
+
+        self._started_s = green.monotonic()
         try:
-            return self._execute(write, check)
+            sent = super().execute(write_chosen)
+            if isinstance(sent, Sent) and _needs_repeating(*sent):
+                write(WriteAttempt(follow_up_timestamp(sent.stamp)))
         except EntriesUnavailable:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return sent
 
-    def _execute(self, write: Callable[[WriteAttempt], ReplicatedWrite], check: BeforeCommit) -> Sent | Response:
-        attempts = WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=running_s)
-        while True:
-            started_s = green.monotonic()
-            attempt = (check() if attempts.count else None) or self._next_attempt(attempts.count)
-            if isinstance(attempt, Response):
-                return attempt
-            if attempt is None:
-                outcome = attempts.decide()
-            else:
-                self._change.request.environ.get(CHOSEN_ID, [])[:] = [attempt.stamp]
-                written = write(attempt)
-                outcome = self._decided(attempts, attempt, written)
-                if outcome is ConflictOutcome.STANDS:
-                    if _needs_repeating(attempt, written):
-                        write(WriteAttempt(follow_up_timestamp(attempt.stamp)))
-                    return Sent(attempt.stamp, written)
-            if outcome is not ConflictOutcome.RETRIED:
-                raise EntriesUnavailable
-            pause_before_retry(attempts, started_s)
+    def _new_attempts(self) -> WriteAttempts:
+        """Refused promises and refused writes share one time limit."""
+        return WriteAttempts(timeout_s=CONTENTION_TIMEOUT_S, monotonic=running_s)
 
-    def _next_attempt(self, retry_count: int) -> WriteAttempt | Response | None:
-        """Returns the attempt, a final response, or None if the promises were refused."""
+    def _prepare(self) -> WriteAttempt | Response | None:
+        if self._attempts.count and (refusal := self._check()) is not None:
+            return refusal
         if self._is_conditional or self._change.spans_policies:
-            if not retry_count and not self._promises and (decided := self._promised_at_once()) is not None:
-                return decided
-            if self._latest is None and (refusal := self._checked(is_thorough=retry_count > 1)) is not None:
-                return refusal
-            return self._promised()
+            return super().evaluate() if self._latest is None else None
         stamp = self._stamp(self._met)
         return stamp if isinstance(stamp, Response) else WriteAttempt(stamp, WriteOrder.LAST)
 
     def _stamp(self, after: Timestamp) -> Timestamp | Response:
         """Returns the timestamp of an attempt that must follow another one."""
-        if (fixed := self._terms.fixed) is not None:
+        if (fixed := self._fixed) is not None:
             return fixed if fixed > after else page(HTTPStatus.CONFLICT, headers={ID_TAKEN: "true"})
-        first = next(iter(self._change.request.environ.get(CHOSEN_ID, ())), self._change.stamp)
+        first = next(iter(self._request.environ.get(CHOSEN_ID, ())), self._change.stamp)
         if not self._terms.is_null:
             first = Timestamp(first.ticks)  # With an offset, it would replace the version that has this id.
         return first if first > after and not self._met.is_set() else timestamp_after(self._services.clock, after)
 
     # The outcome of an attempt
 
-    def _decided(self, attempts: WriteAttempts, attempt: WriteAttempt, written: ReplicatedWrite) -> ConflictOutcome:
+    def _conclude(self, attempt: WriteAttempt, written: ReplicatedWrite) -> ConflictOutcome:
         """Without a refusal, an attempt that lacks a quorum fails as a plain write would."""
-        self._release(attempt, of_own_policy=False)
-        return attempts.decide(
+        self._release(attempt.stamp, keeps_own=True)
+        outcome = self._attempts.decide(
             stands=lambda: (
                 _has_quorum(attempt, written) or not any(each.status in TOO_LATE for each in written.replies)
             ),
             may_be_read=lambda: not self._is_withdrawn(attempt, written),
         )
+        return self._paused(outcome)
+
+    def _back_off(self, retry_count: int, round_s: float) -> bool:
+        return self._paused(self._attempts.decide()) is ConflictOutcome.RETRIED
+
+    def _paused(self, outcome: ConflictOutcome) -> ConflictOutcome:
+        """Returns the outcome of an attempt when the next one may begin."""
+        if outcome is ConflictOutcome.RETRIED:
+            pause_before_retry(self._attempts, self._started_s)
+            self._started_s = green.monotonic()
+        return outcome
 
     def _is_withdrawn(self, attempt: WriteAttempt, written: ReplicatedWrite) -> bool:
         """Aborts a refused attempt. Returns whether no reader has seen it or will."""
@@ -193,13 +199,8 @@ class EntryAddition:
                 return False
             if not self._terms.is_null:
                 self._remove_copies(entry, written)
-        self._release(attempt, of_own_policy=True)
+        self._release(stamp)
         return True
-
-    def _release(self, attempt: WriteAttempt, *, of_own_policy: bool) -> None:
-        for promises in self._promises if attempt.is_promised else ():
-            if (promises.survey.policy_index == self._change.policy_index) == of_own_policy:
-                promises.release(attempt.stamp)
 
     def _remove_copies(self, entry: ObjectChange, written: ReplicatedWrite) -> None:
         """Makes sure that an aborted attempt never appears as a version."""
@@ -220,14 +221,15 @@ class EntryAddition:
 
     # Conditions
 
-    def _checked(self, *, is_thorough: bool) -> Response | None:
-        """Evaluates the conditions. No write that is in doubt can take effect after they have failed."""
-        refusal = self._evaluated(is_thorough=is_thorough)
-        if refusal is None or refusal.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            return refusal
-        if all([each.resolve() == {head.dump()} for each, head in zip(self._promises, self._heads, strict=True)]):
-            return refusal
-        return self._evaluated(is_thorough=True)
+    def _evaluate(self) -> Response | None:
+        return self._evaluated(is_thorough=self._attempts.count > 1)
+
+    def _confirm(self, refusal: Response) -> Response | None:
+        return refusal if self._resolve() else self._evaluated(is_thorough=True)
+
+    def _resolve(self) -> bool:
+        """After False, another read shows the outcome. A key's promises settle any write that they reveal."""
+        return all([each.resolve() == {head.dump()} for each, head in zip(self._promises, self._heads, strict=True)])
 
     def _evaluated(self, *, is_thorough: bool) -> Response | None:
         change = self._change
@@ -247,7 +249,7 @@ class EntryAddition:
             return failure(HTTPStatus.PRECONDITION_FAILED)
         if latest.position == Position(self._terms.original.ticks if self._terms.original else -1, True):
             return page(HTTPStatus.PRECONDITION_FAILED, _REPEATED)
-        if (refusal := filter_refusal(self._change.request, stored)) is not None:
+        if (refusal := filter_refusal(self._request, stored)) is not None:
             return refusal
         self._latest = latest
         return None
@@ -262,7 +264,7 @@ class EntryAddition:
 
     def _holds(self, reader: KeyReader, stored: Mapping[str, str] | None) -> bool:
         """Returns whether the client's conditional headers hold. `stored` is None if the key has no current object."""
-        conditions = conditions_of(self._change.request.header)
+        conditions = conditions_of(self._request.header)
         if stored is None or BODY_OF not in stored or not conditions:
             return conditions_hold(conditions, stored)
         # The ETag of a version that shares a body is that of the body's holder.
@@ -273,10 +275,12 @@ class EntryAddition:
         of_etags = {name: conditions.pop(name) for name in _OF_ETAGS if name in conditions}
         return conditions_hold(conditions, stored) and conditions_hold(of_etags, holder.headers)
 
-    def _promised_at_once(self) -> WriteAttempt | Response | None:
-        """Reads the key and obtains its promises in one round. Returns None if that does not decide the attempt."""
-        change, terms = self._change, self._terms
-        if change.spans_policies or (terms.fixed, terms.original) != (None, None):
+    # Promises
+
+    def _admit_at_once(self) -> WriteAttempt | Response | None:
+        change, is_first = self._change, not (self._attempts.count or self._promises)
+        has_own_id = (self._fixed, self._terms.original) != (None, None)
+        if not (is_first and self._is_conditional) or change.spans_policies or has_own_id:
             return None
         self._promises = [promises] = key_promises(self._services, self._changes, change)
         if not (can_promise_at_once(change.request) and promises.round.reaches_all()):
@@ -291,7 +295,8 @@ class EntryAddition:
         latest = LatestRead(Position.of(head) if read.found.is_found else Position(), read.found, head)
         refusal = self._refusal(key_reader(self._services, change), latest)
         if refusal is None and read.given and stamp > self._floor(latest):
-            return self._promised(read)
+            is_given = self._promise(stamp, read) is PromiseOutcome.GIVEN
+            return self._promised_attempt(stamp, read.started_s) if is_given else None
         promises.round.withdraw(stamp, read.given)
         return refusal if read.is_settled else None
 
@@ -304,31 +309,30 @@ class EntryAddition:
             *(each.met for each in self._promises),
         )
 
-    def _promised(self, read: PromisedRead | None = None) -> WriteAttempt | Response | None:
-        """Requests the promises, unless `read` has done so. Returns None if they were refused."""
+    def _timestamp(self) -> Timestamp | Response:
+        assert self._latest is not None
+        return self._original_id(self._latest) or self._stamp(self._floor(self._latest))
+
+    def _promise(self, stamp: Timestamp, read: PromisedRead | None = None) -> PromiseOutcome:
+        """Takes the read if that has already requested the promises."""
         latest, self._latest = self._latest, None
         assert latest is not None
         started_s, touched = read.started_s if read else green.monotonic(), timestamp_in(latest.found.headers, CHANGED)
-        stamp = read.stamp if read else self._original_id(latest) or self._stamp(self._floor(latest))
-        if isinstance(stamp, Response):
-            return stamp
-        given: list[KeyPromises] = []
+        is_given = False
         try:
             for promises, head in zip(self._promises, self._heads, strict=True):
                 # Only the latest entry matters for the conditions, so that of the other policy may change.
                 seen = touched if Position.of(head) == latest.position else ABOVE_ALL
                 if not promises.acquire(stamp, head, seen, read.results if read else None):
-                    return None
-                given.append(promises)
+                    return PromiseOutcome.REFUSED
+                self._held[promises.survey.policy_index] = promises.round
             # The policies count as one round, so that a promise that has expired in one admits no write in the other.
-            is_late = len(given) > 1 and green.monotonic() > started_s + PROMISE_SPREAD_S
-            if is_late or not self._is_policy_current():
-                return None
-            given = []
-            return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
+            is_late = len(self._held) > 1 and green.monotonic() > started_s + PROMISE_SPREAD_S
+            is_given = not is_late and self._is_policy_current()
+            return PromiseOutcome.GIVEN if is_given else PromiseOutcome.REFUSED
         finally:
-            for promises in given:
-                promises.release(stamp)
+            if not is_given:
+                self._release(stamp)
 
     def _original_id(self, latest: LatestRead) -> Timestamp | None:
         """Returns the next id for an imported version, if one of them would make it the latest entry."""
@@ -358,9 +362,9 @@ def _has_quorum(attempt: WriteAttempt, written: ReplicatedWrite) -> bool:
     return attempt.is_promised and written.quorum.success_count + copy_count >= written.quorum.quorum
 
 
-def _needs_repeating(attempt: WriteAttempt, written: ReplicatedWrite) -> bool:
-    """Returns whether a replica has another write under the attempt's id. For fragments, see ties.py."""
-    return not written.fragment_quorum and any(_is_rival(reply, attempt.stamp) for reply in written.replies)
+def _needs_repeating(stamp: Timestamp, written: ReplicatedWrite) -> bool:
+    """Returns whether a replica has another write under an attempt's id. For fragments, see ties.py."""
+    return not written.fragment_quorum and any(_is_rival(reply, stamp) for reply in written.replies)
 
 
 def _is_rival(reply: WriteReply, stamp: Timestamp) -> bool:

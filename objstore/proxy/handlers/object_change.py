@@ -3,7 +3,6 @@
 See doc/formats/servers.md.
 """
 
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache, partial
@@ -32,7 +31,9 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.backoff import pause_before_retry
 from objstore.proxy.consistency.conditional_write import (
     ConditionalWrite,
+    PromisedWrite,
     WriteAttempt,
+    WriteSender,
     is_conditional,
 )
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
@@ -156,9 +157,6 @@ class ObjectChange(NamedTuple):
         return move.is_running or move.policy != self.policy_index
 
 
-WriteComparison = ConditionalWrite | SpanningWrite
-
-
 class ObjectChanges:
     """Executes object changes. There is one instance per worker."""
 
@@ -178,26 +176,19 @@ class ObjectChanges:
         self._records = records if services.settings.is_strong else None
         self._rule = WriteRule(infos or InfoCache(services))
 
-    def execute(
-        self,
-        change: ObjectChange,
-        comparison: WriteComparison | None,
-        write: Callable[[WriteAttempt], ReplicatedWrite],
-    ) -> WriteOutcome:
+    def execute(self, change: ObjectChange, comparison: PromisedWrite | None, write: WriteSender) -> WriteOutcome:
         """Calls write() in the required order."""
-        request = change.request
+        if comparison is not None and comparison.follows_moves:
+            return comparison.execute(write)
         cohorts.next_stage()
-        if isinstance(comparison, ConditionalWrite):
-            return self._write_in_one_policy(change, comparison, write)
         if comparison is not None:
-            return comparison.execute(change.own_timestamp, write)
+            return self._write_in_one_policy(change, comparison, write)
         if change.is_strictly_ordered:
             return self._write_in_order(change, write)
-        return write_with_retries(request, self._services.clock, change.stamp, lambda stamp: write(WriteAttempt(stamp)))
+        request, clock = change.request, self._services.clock
+        return write_with_retries(request, clock, change.stamp, lambda stamp: write(WriteAttempt(stamp)))
 
-    def _write_in_one_policy(
-        self, change: ObjectChange, comparison: ConditionalWrite, write: Callable[[WriteAttempt], ReplicatedWrite]
-    ) -> WriteOutcome:
+    def _write_in_one_policy(self, change: ObjectChange, comparison: PromisedWrite, write: WriteSender) -> WriteOutcome:
         """Runs a conditional write. It starts again if a move has begun, because it has then compared too little."""
 
         def write_unless_moved(attempt: WriteAttempt) -> ReplicatedWrite:
@@ -206,7 +197,7 @@ class ObjectChanges:
             return write(attempt)
 
         with suppress(Rerouted):
-            written = comparison.execute(change.own_timestamp, write_unless_moved)
+            written = comparison.execute(write_unless_moved)
             is_refused = isinstance(written, Response) and written.status < HTTPStatus.INTERNAL_SERVER_ERROR
             if not (is_refused and self.has_missed_move(change)):
                 return written
@@ -264,7 +255,7 @@ class ObjectChanges:
             change = change._replace(expires=change.expires + max(0, int(stamp.seconds - change.stamp.seconds)))
         return change._replace(stamp=stamp, is_keyed=True)
 
-    def _write_in_order(self, change: ObjectChange, write: Callable[[WriteAttempt], ReplicatedWrite]) -> WriteOutcome:
+    def _write_in_order(self, change: ObjectChange, write: WriteSender) -> WriteOutcome:
         """Writes so that no reader sees this write, then another, and then this one again."""
         method, attempts = (
             change.request.method,
@@ -362,7 +353,7 @@ class ObjectChanges:
         ) and is_abort_timely(stamp, self._services.clock)
 
     def if_unchanged(
-        self, change: ObjectChange, seen: Timestamp, stamp: Timestamp, write: Callable[[WriteAttempt], ReplicatedWrite]
+        self, change: ObjectChange, seen: Timestamp, stamp: Timestamp, write: WriteSender
     ) -> ReplicatedWrite | None:
         """Calls write() with the timestamp `stamp` if a majority has nothing later than `seen`.
 
@@ -378,19 +369,19 @@ class ObjectChanges:
         written = write(WriteAttempt(stamp, WriteOrder.PROMISED))
         return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None
 
-    def comparison(self, change: ObjectChange) -> WriteComparison | None:
+    def comparison(self, change: ObjectChange) -> ConditionalWrite | SpanningWrite | None:
         """Returns the conditional write for the change, or None if no condition, removal check or move needs one."""
-        removal, move = self._removal_check(change), change.container.move
+        removal, move, fixed = self._removal_check(change), change.container.move, change.own_timestamp
         if move is not None and self._records is not None and change.spans_policies:
             request, names, index, headers = change.request, change.names, change.policy_index, self.headers(change)
             return SpanningWrite(
-                self._services, self._records, request, names, index, move, headers, change.stamp, removal
+                self._services, self._records, request, names, index, move, headers, change.stamp, fixed, removal
             )
         if removal is None and not is_conditional(change.request):
             return None
         headers = self.headers(change)
         return ConditionalWrite(
-            self._services, change.place, change.request, headers, use_replication=change.is_replicated, removal=removal
+            self._services, change.place, change.request, headers, fixed, removal, use_replication=change.is_replicated
         )
 
     def _removal_check(self, change: ObjectChange) -> RemovalCheck | None:

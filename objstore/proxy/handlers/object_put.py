@@ -27,10 +27,10 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.object_access.unversioned_writes import NOT_WRITTEN
-from objstore.proxy.consistency.conditional_write import WriteAttempt, is_conditional
+from objstore.proxy.consistency.conditional_write import PromisedWrite, WriteAttempt, is_conditional
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.entry_additions import EntryAddition
-from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges, WriteComparison
+from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
 from objstore.proxy.moves.write import SpanningWrite
 from objstore.proxy.responses import failure, replaced_stub, replaced_upload
 from objstore.proxy.services import Services
@@ -42,7 +42,6 @@ from objstore.proxy.write.ties import TieBreaker
 from objstore.proxy.write.timestamps import (
     Overwritten,
     Sent,
-    WriteOutcome,
     timestamp_after_upload,
 )
 from objstore.wire.container_update import ROW_ETAG
@@ -96,11 +95,11 @@ class ObjectPuts:
                 self._budget.give_back(length)
         return self._put_large(change, length)
 
-    def comparison(self, change: ObjectChange) -> WriteComparison | EntryAddition | None:
+    def comparison(self, change: ObjectChange) -> PromisedWrite | None:
         """Works like ObjectChanges.comparison(). Every addition of an entry has one."""
         if change.addition is None:
             return self._changes.comparison(change)
-        return EntryAddition(self._services, self._changes, change)
+        return EntryAddition(self._services, self._changes, change, partial(self._last_check, change))
 
     def _may_lack_space(self, change: ObjectChange) -> bool:
         """Returns whether full drives will probably refuse the write.
@@ -147,11 +146,7 @@ class ObjectPuts:
         return self._write(change, conditional, body, hashlib.md5(body, usedforsecurity=False).hexdigest())
 
     def _write(
-        self,
-        change: ObjectChange,
-        conditional: WriteComparison | EntryAddition | None,
-        body: bytes | StagedObject,
-        etag: str,
+        self, change: ObjectChange, conditional: PromisedWrite | None, body: bytes | StagedObject, etag: str
     ) -> Response:
         """Writes the object after its body has been received."""
         request = change.request
@@ -182,10 +177,7 @@ class ObjectPuts:
             return changes.writer(own).put(partial(changes.plan, own), headers, body, etag, attempt.order)
 
         try:
-            if isinstance(conditional, EntryAddition):
-                written: WriteOutcome = conditional.execute(store, partial(self._last_check, change))
-            else:
-                written = changes.execute(change, conditional, store)
+            written = changes.execute(change, conditional, store)
         except _Outlasted:
             written = failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if isinstance(written, Sent):
@@ -308,7 +300,7 @@ class ObjectPuts:
         return HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt else HTTPStatus.GONE
 
 
-def refusal_before_body(request: Request, conditional: WriteComparison | EntryAddition | None) -> Response | None:
+def refusal_before_body(request: Request, conditional: PromisedWrite | None) -> Response | None:
     """Evaluates the conditions of a PUT whose body has not been read, unless they have to wait for it."""
     if conditional is None or isinstance(request.environ.get(CONDITION), OverwriteCondition):
         return None

@@ -11,11 +11,9 @@ Every such write is a conditional write (proxy/consistency/conditional_write.py)
 The promise of the other policy is released afterwards. See doc/decisions/0044-bucket-moves.md.
 """
 
-from collections.abc import Callable
-from functools import partial
-
 from objstore.consistency.conflicts import (
     ATTEMPTS,
+    ConflictOutcome,
 )
 from objstore.consistency.object_forms import follow_up_above_copies, original_timestamp
 from objstore.core.bucket_move import BucketMove
@@ -33,7 +31,6 @@ from objstore.proxy.consistency.conditional_write import (
     is_conditional,
     may_be_applied,
     refusal_by_servers,
-    write_under_promises,
 )
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
@@ -43,7 +40,6 @@ from objstore.proxy.moves.records import MoveRecords
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.timestamps import Sent
 from objstore.proxy.write.update_targets import Headers
 from objstore.wire.object_change import if_delete_at
 from objstore.wire.object_read import CHANGED, not_found_headers
@@ -68,6 +64,8 @@ class SpanningWrite(PromisedWrite):
     earliest: The timestamp that the request has got. The write's own is not earlier.
     """
 
+    follows_moves = True
+
     def __init__(
         self,
         services: Services,
@@ -78,21 +76,23 @@ class SpanningWrite(PromisedWrite):
         move: BucketMove,
         headers: Headers,
         earliest: Timestamp,
+        fixed: Timestamp | None,
         removal: RemovalCheck | None,
     ) -> None:
-        super().__init__(services, request, removal)
+        super().__init__(services, request, policy_index, fixed)
+        self._removal = removal
         self._records = records
         self._names = names
-        self._policy_index = policy_index
         self._move = move
         self._headers = headers
         self._earliest = earliest
         self._forms: list[PolicyForm] = []
-        self._promised: list[tuple[PolicyForm, PromiseRound, Timestamp]] = []
+        self._read_count = 0
         self._has_lost_container = False
 
     @property
     def last_change(self) -> Timestamp:
+        """The timestamp of the name's latest write or deletion, as of the last evaluate()."""
         return max(original_timestamp(form.times.touched) for form in self._forms)
 
     @property
@@ -100,49 +100,31 @@ class SpanningWrite(PromisedWrite):
         """The policy that has the latest write of the name."""
         return current_form(self._forms).policy_index
 
-    def evaluate(self) -> Response | None:
-        """Returns the error response if a condition fails or cannot be evaluated. Raises Rerouted."""
-        refusal = self._evaluate()
-        if refusal is None or refusal.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            return refusal
-        # A write that is in doubt must not take effect after the client has been told that its condition has failed.
+    def _confirm(self, refusal: Response) -> Response | None:
         if refusal.status != HTTPStatus.NOT_FOUND and not self._resolve():
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        refusal = self._evaluate()
-        if refusal is None or self._is_record_current():
-            return refusal
+        again = self._evaluate()
+        if again is None or self._is_record_current():
+            return again
         return failure(HTTPStatus.SERVICE_UNAVAILABLE) if self._has_lost_container else self.evaluate()
 
-    def _prepare(self, fixed: Timestamp | None) -> WriteAttempt | Response | None:
-        refusal = self._reopen() or self.evaluate()
+    def _prepare(self) -> WriteAttempt | Response | None:
+        refusal, fixed = self._reopen() or self.evaluate(), self._fixed
         if refusal is None and fixed is not None and original_timestamp(fixed) <= self.last_change:
             return self._outdated(fixed)
         return refusal
 
-    def execute(self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]) -> Sent | Response:
-        return write_under_promises(partial(self.admit, fixed), write, self._end_attempt)
-
-    def _release(self, *, is_written: bool) -> None:
-        """Releases the promises. That of the write's own policy stays if a server may have the write."""
-        promised, self._promised = self._promised, []
-        for form, promises, stamp in promised:
-            if not is_written or form.policy_index != self._policy_index:
-                promises.withdraw(stamp, promises.given)
-
-    def _withdraw(self, stamp: Timestamp) -> None:
-        self._release(is_written=False)
-
-    def _end_attempt(self, written: ReplicatedWrite) -> bool:
-        """Releases the promises, and returns whether a server may have stored the write."""
-        is_written = may_be_applied(written, self._request.method)
-        self._release(is_written=is_written)
-        return is_written
+    def _conclude(self, attempt: WriteAttempt, written: ReplicatedWrite) -> ConflictOutcome:
+        is_applied = may_be_applied(written, self._request.method)
+        self._release(attempt.stamp, keeps_own=is_applied)
+        return self._decided(attempt, written, is_possibly_stored=is_applied)
 
     def _reader(self) -> SpanningReader:
         policies = dict.fromkeys([*self._move.policies, self._policy_index])
         return SpanningReader(self._services, self._request.environ, self._names, list(policies))
 
     def _evaluate(self) -> Response | None:
+        """Raises Rerouted."""
         request, reader = self._request, self._reader()
         self._read_count += 1
         try:
@@ -193,22 +175,22 @@ class SpanningWrite(PromisedWrite):
         times = current_form(self._forms).times
         if original_timestamp(fixed) > original_timestamp(times.data):
             # Only a POST is later, and the removal check may have depended on it.
-            return failure(HTTPStatus.CONFLICT) if self._removal is not None else WriteAttempt(self._timestamp(fixed))
+            return failure(HTTPStatus.CONFLICT) if self._removal is not None else WriteAttempt(self._timestamp())
         if self._request.method != "PUT":
             return WriteAttempt(min(fixed, times.data))
         headers = {"last-modified": fixed.http_date, CHANGED: fixed.internal}
         return page(HTTPStatus.ACCEPTED, "The request is accepted for processing.", headers)
 
-    def _timestamp(self, fixed: Timestamp | None) -> Timestamp:
-        if fixed is not None:
-            return follow_up_above_copies(fixed, [form.times for form in self._forms])
+    def _timestamp(self) -> Timestamp:
+        if self._fixed is not None:
+            return follow_up_above_copies(self._fixed, [form.times for form in self._forms])
         return self._after(self._earliest, *(form.times.touched for form in self._forms))
 
     def _promise(self, stamp: Timestamp) -> PromiseOutcome:
         outcome = self._promise_each(stamp)
         if outcome is PromiseOutcome.GIVEN and self._is_record_current():
             return outcome
-        self._release(is_written=False)
+        self._release(stamp)
         is_hopeless = outcome is PromiseOutcome.NO_QUORUM or self._has_lost_container
         return PromiseOutcome.NO_QUORUM if is_hopeless else PromiseOutcome.REFUSED
 
@@ -224,7 +206,7 @@ class SpanningWrite(PromisedWrite):
             self._unsettled = max(self._unsettled, promises.unsettled)
             if outcome is not PromiseOutcome.GIVEN:
                 return outcome
-            self._promised.append((form, promises, stamp))
+            self._held[form.policy_index] = promises
         return PromiseOutcome.GIVEN
 
     def _resolve(self) -> bool:
