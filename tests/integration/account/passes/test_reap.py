@@ -11,18 +11,24 @@ from objstore.account.passes.reap import AccountReaper
 from objstore.account.passes.reap_plan import SHARED_FOR_S
 from objstore.core.bucket_move import MOVE_HEADER, BucketMove, MovePhase
 from objstore.core.names import wsgi_of
+from objstore.core.object_lock import BUCKET_LOCK
 from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import version_name, versions_container
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassScope
 from objstore.db.merge import ContainerRow
 from objstore.http.client.api import request
+from objstore.migrate.versions import convert_versions
 from objstore.peers.direct_client import DirectClient
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from tests.support.damaged_nodes import lose_object
 from tests.support.database_replicas import Replicas
 from tests.support.drive_objects import DriveObjects
 from tests.support.identities import KEYED
 from tests.support.late_daemons import LateClock
+from tests.support.linked_buckets import LinkWriter, refusing_copies
+from tests.support.object_filters import FilteredClient
 from tests.support.storage_nodes import StorageNodes
 
 ACCOUNT = "AUTH_v"
@@ -122,6 +128,28 @@ def test_a_container_that_is_being_moved_is_reaped_in_both_policies(world):
     assert len(world.bodies()) == 3 + 2
     world.delete_account()
     assert world.reap()["containers_deleted"] == 1 and world.bodies() == []
+
+
+@pytest.mark.long_except("lost version-False")
+@pytest.mark.parametrize("is_guarded", [False, True])
+@pytest.mark.parametrize("cause", ["not begun", "lost version", "half copied"])
+def test_the_links_that_the_upgrade_has_kept_are_reaped(world, cause, is_guarded):
+    client = FilteredClient(world.proxy)
+    world.fill("c", ["k"])
+    links = LinkWriter(client.app, ACCOUNT, "c")
+    old = links.add_version("k")
+    assert client.put(f"/v1/{ACCOUNT}/c/k", body=b"new").status == 201
+    links.add_version("k")
+    links.finish({BUCKET_LOCK: "Enabled"} if is_guarded else {})
+    if cause == "lost version":
+        lose_object(world.nodes, f"{ACCOUNT}/{versions_container('c')}/{version_name('k', old)}")
+    if cause != "not begun":
+        upgrade = refusing_copies(world.nodes, "k", after=1) if cause == "half copied" else client
+        assert [each.key for each in convert_versions(upgrade.app, ACCOUNT, "c", lambda *_: None)] == ["k"]
+    world.nodes.merge_pending_rows()
+    world.delete_account()
+    counts = world.reap()
+    assert (counts["containers_deleted"], counts.get(FAILURES, 0), world.bodies()) == (2, 0, [])
 
 
 @pytest.mark.long

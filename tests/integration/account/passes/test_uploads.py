@@ -16,6 +16,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.encryption import RECORDED_SECRET, encrypting
 from tests.support.late_daemons import LateClock
+from tests.support.linked_buckets import LinkedBucket, refusing_copies
 from tests.support.old_uploads import OldUpload
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
@@ -225,6 +226,21 @@ def test_a_done_record_with_a_damaged_key_releases_no_parts(nodes, s3, bucket):
     upload.end()
     upload.plant(upload_name(UploadState.DONE, "j", upload.id))
     assert (reap(nodes, s3, bucket, 2), to_go(s3, bucket)) == ({"failures": 1, "needed": 1}, [])
+
+
+@pytest.mark.parametrize("has_begun", [False, True])
+def test_a_version_that_the_upgrade_has_not_converted_keeps_its_parts(nodes, s3, has_begun):
+    bucket = LinkedBucket(s3).with_links()
+    upload = OldUpload(s3, bucket.name, "k", {1: b"xxxx"})
+    version = bucket.plant("k", upload.store_object)
+    upload.end()
+    bucket.delete("k")
+    bucket.leave()
+    assert not has_begun or list(bucket.upgrade(refusing_copies(nodes, "k"))) == ["k"]
+    assert (reap(nodes, s3, bucket.name, 100), to_go(s3, bucket.name)) == ({"failures": 1}, [])
+    assert bucket.upgrade() == {} and bucket.read("k", version) == b"xxxx"
+    bucket.delete("k", version)
+    assert to_go(s3, bucket.name) == behind(s3, bucket.name) != []
 
 
 def test_a_bucket_is_the_business_of_one_at_a_time_and_of_each_in_turn():
