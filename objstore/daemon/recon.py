@@ -3,8 +3,8 @@
     <directory>/account.recon  container.recon  object.recon     one JSON object on one line
     <directory>/daemons.recon                                    objstore's own: a key per daemon (see runner.py)
 
-A merge replaces the keys that it names and keeps the others. The value {} removes a key. Writers in several processes,
-including Swift's daemons, serialize through flock on the file itself. A reader never sees a partial file, because each
+A merge replaces the keys that it names and keeps the others. The value {} removes a key. Writers in several processes
+serialize through flock on the file itself. A reader never sees a partial file, because each
 new version is renamed into place. The files are not synced, because the next pass rewrites them after a crash.
 A file is empty while its first writer holds the lock.
 """
