@@ -1,8 +1,8 @@
-"""The use of rsync under the traffic policy (core/traffic.py): with which peers, and with which password.
+"""The use of rsync under the traffic policy (core/traffic.py): whether, and with which password.
 
-rsync cannot encrypt, and a module cannot require a password from some hosts only. Once the cluster key is required,
-the daemons therefore either require a password that is derived from it, or serve only the exempt hosts
-(cluster/trust/rsync_access.py). Where rsync is not used, the replicators send the same data over HTTP.
+rsync cannot encrypt, so it is not used while the traffic is encrypted. The replicators then send the same data over
+HTTP. While it is authenticated, the daemons require a password that is derived from the cluster key
+(cluster/trust/rsync_access.py).
 """
 
 import os
@@ -20,14 +20,11 @@ def credentials(key: bytes) -> tuple[str, str]:
 
 
 def requires_password(policy: TrafficPolicy) -> bool:
-    return policy.mode is TrafficMode.AUTHENTICATED and not policy.exempt
+    return policy.mode is TrafficMode.AUTHENTICATED
 
 
-def may_use_rsync(traffic: TrafficSource | None, host: str) -> bool:
-    if traffic is None:
-        return True
-    policy = traffic.recent()
-    return not policy.requires_proof(host) or requires_password(policy)
+def may_use_rsync(traffic: TrafficSource | None) -> bool:
+    return traffic is None or not traffic.recent().encrypts
 
 
 def environment(traffic: TrafficSource | None) -> dict[str, str] | None:

@@ -26,7 +26,6 @@ from objstore.db.container import generations, retired
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
 from objstore.db.file_copy import snapshot
-from objstore.db.pending import records
 from objstore.db.quarantine import quarantine
 from objstore.db.replication.inbound import install, install_merged
 from objstore.db.replication.outbound import local_state
@@ -55,8 +54,6 @@ ADDRESS = make_address()
 OLD, NEW = 1_700_000_000.0, 1_700_000_001.0
 LARGE = {f"x_object_meta_{number:02}": "v" * 200 for number in range(40)}
 HASH = SECRETS.hash_path("AUTH_v", "c")
-COMMITTED = records.object_record(row("b"))
-MANY_COMMITTED = COMMITTED * (records.BLANKED_MAX_BYTES // len(COMMITTED) + 1)
 
 
 # Objects
@@ -291,23 +288,6 @@ def removed_database(place, fs):
     assert remove_unchanged(broker_at(place, fs).database, fingerprint)
 
 
-def with_a_newer_one(committed):
-    """Prepares a pending file with rows that are already in the database, followed by a new row."""
-
-    def prepare(place):
-        made("a", "b")(place)
-        location = broker_at(place).database.location
-        Path(location.pending_path).write_bytes(committed + records.object_record(row("c")))
-
-    return prepare
-
-
-def forgotten(committed):
-    return lambda place, fs: records.remove_merged_records(
-        fs, broker_at(place).database.location.pending_path, committed
-    )
-
-
 def retired_root(place):
     """Prepares a retired root whose shards have its rows, apart from a late one and a pending one."""
     made("a", "b", "late")(place)
@@ -356,8 +336,6 @@ DATABASES = {
         names_in,
         both(made("a"), lambda place: broker_at(place).add_many([row("b"), row("c")])),
     ),
-    "forgetting of committed rows": Operation(forgotten(COMMITTED), names_in, with_a_newer_one(COMMITTED)),
-    "forgetting of many": Operation(forgotten(MANY_COMMITTED), names_in, with_a_newer_one(MANY_COMMITTED)),
     "install": Operation(
         lambda place, fs: install(broker_at(place, fs).database, copy_of(place), None), installed, arrived("a", "b")
     ),

@@ -2,7 +2,6 @@
 
 import gc
 from dataclasses import replace
-from functools import partial
 
 import pytest
 
@@ -15,7 +14,7 @@ from tests.crash.test_packed import engine_at, later_engine_at, no_collection
 from tests.support.clock import SimClock
 from tests.support.fragments import archive_of, prepared, store_fragment
 from tests.support.objects import LARGE_METADATA, make_disk_engine, ts
-from tests.support.packed import LARGE, NOW, address, convert, is_stale, maintain, remove_index, shrink_limits
+from tests.support.packed import LARGE, NOW, address, is_stale, maintain, pack_files, remove_index, shrink_limits
 
 __all__ = ["no_collection"]
 
@@ -116,9 +115,9 @@ def churned(place):
     store_fragment(engine, ADDRESS, prepared(NEW), b"new")
 
 
-def converted(place, fs, is_packing):
-    engine = later_engine_at(place, fs, is_packing=is_packing)
-    assert convert(engine)
+def packed(place, fs):
+    engine = later_engine_at(place, fs)
+    assert pack_files(engine)
     maintain(engine)
 
 
@@ -126,8 +125,7 @@ OPERATIONS = {
     **{f"files: {name}": each for name, each in operations(files_at, in_files).items() if " over " not in name},
     **{f"packed: {name}": each for name, each in operations(engine_at, in_either_form).items()},
     "compaction": Operation(lambda place, fs: maintain(later_engine_at(place, fs)), in_either_form, churned),
-    "packing": Operation(partial(converted, is_packing=True), in_either_form, holding(files_at, b"old", b"new")),
-    "unpacking": Operation(partial(converted, is_packing=False), in_either_form, holding(engine_at, b"old", b"new")),
+    "packing": Operation(packed, in_either_form, holding(files_at, b"old", b"new")),
 }
 
 
@@ -139,6 +137,6 @@ def test_a_power_cut_leaves_the_old_or_the_new_fragments(tmp_path, monkeypatch, 
     prepare = OPERATIONS[name].prepare
     operation = replace(OPERATIONS[name], prepare=lambda place: (prepare(place), gc.collect(0)))
     old, new = before_and_after(operation, tmp_path)
-    assert old != new or name in ("compaction", "packing", "unpacking")
+    assert old != new or name in ("compaction", "packing")
     for found in every_power_cut(operation, tmp_path):
         assert operation.fits(found.state, old, new, found.is_done), f"after {found.after} effects: {found.state}"

@@ -16,7 +16,7 @@ from tests.crash import power_cuts
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
 from tests.support.clock import SimClock
 from tests.support.objects import make_disk_engine, make_packed_engine, ts
-from tests.support.packed import LARGE, NOW, address, convert, is_stale, maintain, remove_index, shrink_limits, store
+from tests.support.packed import LARGE, NOW, address, is_stale, maintain, pack_files, remove_index, shrink_limits, store
 
 NAMES = range(6)
 
@@ -125,12 +125,6 @@ def without_index(place):
     remove_index(place)
 
 
-def unpack(place, fs):
-    engine = later_engine_at(place, fs, is_packing=False)
-    convert(engine)
-    maintain(engine)
-
-
 def each_old_or_new(found, old, new, is_done):
     return found == new or (not is_done and all(each in pair for each, *pair in zip(found, old, new, strict=True)))
 
@@ -175,8 +169,7 @@ OPERATIONS = {
     "reclaim": Operation(lambda place, fs: later_engine_at(place, fs, 1e6).hashes("sda", 0, "0"), stored, deleted),
     "compaction": Operation(lambda place, fs: maintain(later_engine_at(place, fs)), stored, churned),
     "rebuild": Operation(changed(maintain), stored, without_index),
-    "packing": Operation(changed(convert), stored, holding(b"a", b"b", make=make_disk_engine)),
-    "unpacking": Operation(unpack, stored, holding(b"a", b"b")),
+    "packing": Operation(changed(pack_files), stored, holding(b"a", b"b", make=make_disk_engine)),
 }
 
 

@@ -1,7 +1,5 @@
 """Runs one pass of the object auditor over a directory of drives, in order and without rate limits."""
 
-from dataclasses import replace
-
 from objstore.core.policy import Policies, Policy
 from objstore.daemon.pass_ import EVERYTHING, PassReport
 from objstore.object.passes.audit.daemon import ObjectAuditor
@@ -14,11 +12,10 @@ POLICIES = Policies([Policy(0, "gold", is_default=True), Policy(1, "tin")])
 UNPACED = {"files_per_second": "0", "bytes_per_second": "0", "zero_byte_files_per_second": "1000000"}
 
 
-def make_auditor(root, clock, fs=None, watchers=(), engine="files", policies=POLICIES, **settings):
+def make_auditor(root, clock, fs=None, watchers=(), policies=POLICIES, **settings):
     found, problems = ObjectAuditorSettings.from_pairs(UNPACED | settings)
     assert not problems
     devices = Devices(root, mount_check=False)
-    policies = Policies(replace(policy, engine=engine) for policy in policies)
     return ObjectAuditor(
         found, devices, policies, SECRETS, clock, fs=fs, watchers=watchers, shuffle=list.sort, part_power=lambda _: 0
     )

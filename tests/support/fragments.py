@@ -4,20 +4,16 @@ import hashlib
 from dataclasses import replace
 from pathlib import Path
 
-from objstore.core.policy import ERASURE_CODING, FILE_ENGINE, ErasureScheme, Policies, Policy
+from objstore.core.policy import ERASURE_CODING, ErasureScheme, Policies, Policy
 from objstore.core.timestamp import Timestamp
 from objstore.erasure.encoder import encode_whole
 from objstore.runtime.checksum import crc32c
-from objstore.runtime.disk.devices import Devices
-from objstore.runtime.disk.green_fs import GreenFs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, Batch, Engine
-from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.fragments import Wanted
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.fragments import SEGMENT_SIZE, Fragment, fragment_headers
-from tests.support.clock import SimClock
-from tests.support.object_server import SECRETS, ObjectNode
+from tests.support.object_server import ObjectNode
 
 POLICY_INDEX = 1
 SCHEME = ErasureScheme(2, 2)
@@ -54,8 +50,8 @@ def archive_of(engine: Engine, address: ObjectAddress, wanted: Wanted = None) ->
         return stored.body.pread(stored.size, 0)
 
 
-def erasure_policies(engine_name: str = FILE_ENGINE) -> Policies:
-    coded = Policy(POLICY_INDEX, "cold", policy_type=ERASURE_CODING, engine=engine_name, erasure=SCHEME)
+def erasure_policies() -> Policies:
+    coded = Policy(POLICY_INDEX, "cold", policy_type=ERASURE_CODING, erasure=SCHEME)
     return Policies([Policy(0, "gold", is_default=True), coded])
 
 
@@ -66,17 +62,6 @@ def real_archive(content: bytes, index: int, segment_size: int = 1000) -> tuple[
     return archive, fragment_metadata(index, content) | {SEGMENT_SIZE: str(segment_size)}
 
 
-class ErasureNode(ObjectNode):
-    engine: Engine
-
-
-def erasure_node(root: Path, engine_name: str = FILE_ENGINE, *, part_power: int = 0) -> ErasureNode:
+def erasure_node(root: Path, *, part_power: int = 0) -> ObjectNode:
     """Returns an object server whose policy 1 has the scheme 2+2."""
-    policies, clock = erasure_policies(engine_name), SimClock(1_795_238_400.0)
-    context = EngineContext(
-        Devices(root, mount_check=False), SECRETS, clock, GreenFs(), part_power=lambda _: part_power
-    )
-    engine = engines_for(policies, context)[POLICY_INDEX]
-    node = ErasureNode(root, clock=clock, engine=engine, policies=policies)
-    node.engine = engine
-    return node
+    return ObjectNode(root, policies=erasure_policies(), part_power=part_power)

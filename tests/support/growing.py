@@ -8,10 +8,9 @@ from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.engine import Absent
-from objstore.storage.files.engine import DiskEngine
 from objstore.storage.packed.engine import PackedEngine
 from tests.support.clock import SimClock
-from tests.support.objects import SECRETS, make_address
+from tests.support.objects import SECRETS, FileWritingEngine, make_address
 from tests.support.packed import NOW
 
 
@@ -20,7 +19,7 @@ def process(root: Path, kind: str, power, fs=None):
     (root / "sda").mkdir(parents=True, exist_ok=True)
     arguments = Devices(root, mount_check=False), SECRETS, SimClock(NOW + 100)
     part_power = (lambda _: power()) if callable(power) else (lambda _: power)
-    return {"files": DiskEngine, "packed": PackedEngine}[kind](*arguments, part_power=part_power, fs=fs)
+    return {"files": FileWritingEngine, "packed": PackedEngine}[kind](*arguments, part_power=part_power, fs=fs)
 
 
 def address(name: object, power: int):

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from urllib.parse import unquote_to_bytes
 
@@ -13,11 +13,13 @@ from objstore.core.http.headers import environ_key
 from objstore.core.limits import Limits
 from objstore.core.policy import Policies, Policy
 from objstore.http.body import TransferBody
-from objstore.object.app import build
+from objstore.object.app import build, engine_context
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.delivery import ContainerReplica
+from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine
+from objstore.storage.engines import engines_for
 from objstore.storage.outbox.store import Outbox
 from objstore.wire.container_update import ContainerUpdate
 from tests.support.clock import SimClock
@@ -120,7 +122,7 @@ class Answer:
 
 
 class ObjectNode:
-    """One object server under `root`, with the named drives."""
+    """One object server under `root`, with the named drives. Its engine places objects by `part_power`."""
 
     def __init__(
         self,
@@ -133,6 +135,7 @@ class ObjectNode:
         accepts_rows: bool = True,
         secrets: HashSecrets = SECRETS,
         policies: Policies = POLICIES,
+        part_power: int = 0,
         **settings: str,
     ) -> None:
         self.root = root
@@ -145,7 +148,9 @@ class ObjectNode:
         values, problems = ObjectServerSettings.from_pairs(pairs)
         assert not problems
         cluster = Cluster(root, secrets, policies, Limits())
-        self.app = build(values, cluster, clock=self.clock, engine=engine, outbox=outbox, delivery=self.delivery)
+        context = engine_context(values, cluster, self.clock, Devices(root, values.mount_check))
+        self.engine = engine or engines_for(policies, replace(context, part_power=lambda _: part_power))[0]
+        self.app = build(values, cluster, clock=self.clock, engine=self.engine, outbox=outbox, delivery=self.delivery)
 
     def call(
         self,

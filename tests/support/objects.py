@@ -1,5 +1,6 @@
 """Builders for tests of the storage engines: addresses, engines and uploads."""
 
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -9,10 +10,10 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine, WriteSettings
-from objstore.storage.files.engine import DiskEngine
 from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.outbox.store import Outbox
 from objstore.storage.packed.engine import PackedEngine
+from objstore.storage.resolve import META
 from tests.support.clock import SimClock
 
 SECRETS = HashSecrets(b"vector-prefix", b"vector-suffix")
@@ -32,11 +33,19 @@ def make_address(
     return ObjectAddress(device, partition, policy_index, f"/{account}/c/{obj}", digest)
 
 
+class FileWritingEngine(PackedEngine):
+    """Writes small objects as files too, as they are on the drives of an upgraded store. Its batches still pack."""
+
+    def _add(self, address, name, *arguments):
+        has_records = self.drive(address.device, address.policy_index).has_records(address)
+        return has_records and name.endswith(META) and super()._add(address, name, *arguments)
+
+
 def make_disk_engine(
     root: Path, clock: SimClock | None = None, fs: Fs | None = None, settings: WriteSettings | None = None
-) -> DiskEngine:
-    (root / "sda").mkdir(parents=True, exist_ok=True)
-    return DiskEngine(Devices(root, mount_check=False), SECRETS, clock or SimClock(), fs=fs, settings=settings)
+) -> PackedEngine:
+    """Returns an engine without a ring, which writes every object as files, in the partition of its address."""
+    return make_packed_engine(root, clock, fs, power=None, settings=settings)
 
 
 def make_memory_engine(root: Path, clock: SimClock | None = None) -> MemoryEngine:
@@ -45,16 +54,23 @@ def make_memory_engine(root: Path, clock: SimClock | None = None) -> MemoryEngin
 
 
 def make_packed_engine(
-    root: Path, clock: SimClock | None = None, fs: Fs | None = None, *, power: int | None = 0, **options: Any
+    root: Path,
+    clock: SimClock | None = None,
+    fs: Fs | None = None,
+    *,
+    power: int | None = 0,
+    writes_files: bool = False,
+    **options: Any,
 ) -> PackedEngine:
     """With the default partition power, every object belongs in partition "0"."""
     (root / "sda").mkdir(parents=True, exist_ok=True)
     devices = Devices(root, mount_check=False)
     options.setdefault("prepares_space", True)
-    return PackedEngine(devices, SECRETS, clock or SimClock(), lambda index: power, fs=fs, **options)
+    kind = FileWritingEngine if writes_files else PackedEngine
+    return kind(devices, SECRETS, clock or SimClock(), lambda index: power, fs=fs, **options)
 
 
-def outbox_of(engine: DiskEngine | MemoryEngine | PackedEngine) -> Outbox:
+def outbox_of(engine: MemoryEngine | PackedEngine) -> Outbox:
     """Returns the outbox on the drives of an engine."""
     return Outbox(engine.devices, engine.fs)
 
@@ -77,6 +93,13 @@ def put(
 def directory_of(root: Path, address: ObjectAddress) -> Path:
     top = "objects" if address.policy_index == 0 else f"objects-{address.policy_index}"
     return root / address.device / top / address.partition / address.suffix / address.hash_hex
+
+
+def copy_files(source: Path, target: Path, pattern: str = "*") -> None:
+    """Copies files of an object with their metadata, as rsync does."""
+    for path in source.glob(pattern):
+        target.mkdir(parents=True, exist_ok=True)
+        shutil.copy2(path, target)
 
 
 def names_of(root: Path, address: ObjectAddress) -> list[str]:

@@ -12,7 +12,7 @@ from objstore.runtime.disk import prepared
 from objstore.runtime.disk.sql import Connection
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, Engine
-from objstore.storage.packed import batch, compaction, conversion, engine, index, log, recovery, tail, writer
+from objstore.storage.packed import batch, compaction, engine, index, log, recovery, small_files, tail, writer
 from objstore.storage.packed.head import Head
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.packed.rows import OFFSET_MASK
@@ -37,8 +37,13 @@ def lower_threshold(patch: pytest.MonkeyPatch) -> None:
     """Makes 64 KiB the largest packed body, so that a test reaches streamed uploads and files with little data."""
     patch.setattr(body_budget, "OBJECT_BYTES_MAX", 1 << 16)
     patch.setattr(local_staging, "OBJECT_BYTES_MAX", 0)
-    for module in (batch, conversion, engine, writer):
+    for module in (batch, engine, small_files, writer):
         patch.setattr(module, "BODY_BYTES_MAX", 1 << 16)
+
+
+def write_only_files(patch: pytest.MonkeyPatch) -> None:
+    """Makes all servers of this process store what they get as files, as it is on the drives of an upgraded store."""
+    patch.setattr(batch.RecordWrites, "add", lambda *_: False)
 
 
 def address(name: object) -> ObjectAddress:
@@ -62,9 +67,9 @@ def maintain(engine: Engine) -> None:
     assert any(not engine.maintain("sda", 0) for _ in range(2000)), "the maintenance does not end"
 
 
-def convert(engine: Engine) -> int:
+def pack_files(engine: Engine) -> int:
     partition = engine.partition("sda", 0, "0")
-    return sum(iter(lambda: partition.convert(3), 0))
+    return sum(iter(lambda: partition.pack_files(3), 0))
 
 
 def log_directory(root: Path) -> Path:

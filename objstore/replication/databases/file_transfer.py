@@ -98,7 +98,7 @@ class DatabaseFileSender:
     ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         run = database.shared.threads.run
         device = database.location.device_path
-        if self.rsync is not None and may_use_rsync(self.rsync.traffic, place.node.replication_address[0]):
+        if self.rsync is not None and may_use_rsync(self.rsync.traffic):
             try:
                 push = partial(run, device, self.rsync.push, self.rsync.command(copy, place.node, name, is_far=is_far))
                 problem = watching_peer(push, partial(self._is_drive_unavailable, place))

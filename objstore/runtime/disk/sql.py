@@ -112,10 +112,6 @@ class Connection(apsw.Connection):
         self._reserved_bytes = sql_header.CHECKSUM_BYTES
         self.execute(f"PRAGMA application_id = {sql_header.checksums_id(VERSION)}")
 
-    def suspend_checksums(self) -> None:
-        """Marks a file with checksums as one that any SQLite may write. This changes only page 1."""
-        self.execute(f"PRAGMA application_id = {sql_header.SUSPENDED_ID}")
-
     def check_reserved_bytes(self) -> None:
         """Raises if SQLite has read another count of reserved bytes since the file was opened."""
         if self._reserved_bytes not in (None, self.reserve_bytes()):

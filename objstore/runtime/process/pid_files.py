@@ -54,18 +54,12 @@ class PidFile:
             return process.title.removesuffix(ONCE) == f"{TITLE} {self.server} - {self.conf}"
         # The process has not set its title yet, so it still has its original command line.
         arguments = set(process.arguments)
-        is_command = arguments.issuperset(command_of(self.server)) or module_of(self.server) in arguments
-        return is_command and str(self.conf) in arguments
+        return arguments.issuperset(command_of(self.server)) and str(self.conf) in arguments
 
 
 def command_of(server: str) -> tuple[str, ...]:
     """Returns the arguments that make Python run a server or daemon."""
     return "-m", "objstore.cli.services", server
-
-
-def module_of(server: str) -> str:
-    """Returns the module by which earlier releases start a server or daemon."""
-    return f"objstore.cli.{server.replace('-', '_')}"
 
 
 def pids_in(directory: Path) -> Iterator[int]:

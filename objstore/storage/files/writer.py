@@ -18,7 +18,7 @@ No reader can see the write before step 5, and it may be acknowledged after step
 import errno
 import os
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, suppress
 from functools import partial
 from mmap import PAGESIZE
 from types import TracebackType
@@ -40,7 +40,7 @@ from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import Metadata
 from objstore.storage.files.places import ObjectMoved, ObjectPlaces
 from objstore.storage.files.reader import live_in
-from objstore.storage.promises import BootTime, Promise, WriteAdmission
+from objstore.storage.promises import BootTime, WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.resolve import LiveSet, data_name, overflow_name, overflow_owner, resolve
 from objstore.wire.consistency.promise import WriteOrder
@@ -55,21 +55,17 @@ _NO_UNNAMED_FILES = frozenset({errno.EOPNOTSUPP, errno.EISDIR, errno.EINVAL})
 
 
 OtherRecords = Callable[[ObjectAddress, bool], AbstractContextManager[tuple[str, ...]]]
-"""Returns a context manager that yields the names of an object's records in another form, and keeps them from changing.
+"""Returns a context manager that yields the names of an object's packed records, and keeps them from changing.
 
 It is entered under the partition's lock. The second argument says whether a promise is about to be given.
 """
 
 
 FileCheck = Callable[[ObjectAddress, str, WriteAdmission, Callable[[], LiveSet]], Callable[[], None] | None]
-"""Takes the place of WriteAdmission.check() for the file with this name, under the locks.
+"""Runs WriteAdmission.check() for the file with this name, under the locks.
 
 If the write fulfils a promise, it returns the function that releases it once the file is durable.
 """
-
-
-def no_other_records(address: ObjectAddress, is_promise: bool) -> AbstractContextManager[tuple[str, ...]]:
-    return nullcontext(())
 
 
 def refuse_aborted(layout: DeviceLayout, address: ObjectAddress, admission: WriteAdmission) -> None:
@@ -81,7 +77,7 @@ def refuse_aborted(layout: DeviceLayout, address: ObjectAddress, admission: Writ
 class AnonymousFile:
     """A new file of one hash directory that is not linked into it yet.
 
-    places: Follows the directory if the partition power rises meanwhile. Without it, the address is final.
+    places: Follows the directory if the partition power rises meanwhile.
     """
 
     def __init__(
@@ -89,9 +85,9 @@ class AnonymousFile:
         fs: Fs,
         layout: DeviceLayout,
         address: ObjectAddress,
-        other_records: OtherRecords = no_other_records,
-        places: ObjectPlaces | None = None,
-        check_file: FileCheck | None = None,
+        other_records: OtherRecords,
+        places: ObjectPlaces,
+        check_file: FileCheck,
     ) -> None:
         self.fs = fs
         self._check_file = check_file
@@ -158,7 +154,7 @@ class AnonymousFile:
         name: str,
         found: Metadata,
         rules: CleaningRules,
-        admission: WriteAdmission | None,
+        admission: WriteAdmission,
         *,
         is_small: bool = False,
         checksums: BlockChecksums | None = None,
@@ -212,7 +208,7 @@ class AnonymousFile:
 
     def _follow(self) -> bool:
         """Continues in the object's new directory, if the partition power has risen. Returns whether it has."""
-        if self._places is None or self._places.is_current(self.address):
+        if self._places.is_current(self.address):
             return False
         self._set_address(self._places.placed(self.address))
         self._unsynced = self.fs.create_directories(self.directory)
@@ -249,7 +245,9 @@ class AnonymousFile:
         Its name contains its checksum, so an existing file of that name has the same content.
         """
         path = f"{self.directory}/{overflow_name(owner, metadata.checksum_of(blob))}"
-        overflow = AnonymousFile(self.fs, self.layout, self.address)
+        overflow = AnonymousFile(
+            self.fs, self.layout, self.address, self._other_records, self._places, self._check_file
+        )
         overflow.open()
         try:
             self.fs.write(overflow.fd, blob)
@@ -276,7 +274,7 @@ class AnonymousFile:
         link()
         return changed
 
-    def _link_under_lock(self, name: str, admission: WriteAdmission | None, unsynced: Sequence[int]) -> None:
+    def _link_under_lock(self, name: str, admission: WriteAdmission, unsynced: Sequence[int]) -> None:
         path = f"{self.directory}/{name}"
 
         def link() -> None:
@@ -284,25 +282,14 @@ class AnonymousFile:
                 PartitionHashes(self.fs, self.partition).changing(self.address.suffix, unsynced),
                 self._other_records(self.address, False) as others,
             ):
-                if self._places is not None:
-                    self._places.check(self.address)
-                fulfilled = None if admission is None else self._admit(name, admission, others)
+                self._places.check(self.address)
+                refuse_aborted(self.layout, self.address, admission)
+                live = partial(live_in, self.directory, others)
+                self._release_promise = self._check_file(self.address, name, admission, live)
                 # The hasher cannot remove the directory a second time while the lock is held.
                 self._unsynced.extend(self._recreating(self.directory, partial(self._link_or_replace, path)))
-                if fulfilled is not None:
-                    self.fs.unlink(fulfilled)
 
         self._unsynced.extend(self._recreating(self.directory, link))
-
-    def _admit(self, name: str, admission: WriteAdmission, others: tuple[str, ...]) -> str | None:
-        """Checks the write under the locks, and returns the path of a fulfilled promise that must be removed now."""
-        address, live = self.address, partial(live_in, self.directory, others)
-        refuse_aborted(self.layout, address, admission)
-        if self._check_file is not None:
-            self._release_promise = self._check_file(address, name, admission, live)
-            return None
-        admission.check(Promise.read(self.fs, promise := self.layout.promise(address)), address.name, live)
-        return promise if admission.order is WriteOrder.PROMISED else None
 
     def _link_or_replace(self, path: str) -> None:
         if self._temporary is not None:

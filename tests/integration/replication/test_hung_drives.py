@@ -26,6 +26,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.stored_partition import FilePartition
+from objstore.storage.packed.engine import PackedEngine
 from objstore.wire.consistency.times import SPREAD, TO
 from objstore.wire.replication.replicate_database import FilePiece
 from tests.integration.replication import test_db_at_rest as at_rest
@@ -34,7 +35,7 @@ from tests.support.backends import container_server
 from tests.support.identities import KEYED
 from tests.support.object_server import ObjectNode
 from tests.support.replication import Copies, make_replicator, run_pass
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 from tests.support.wsgi import call
 from tests.unit.db.maintenance.test_audit import audited, full_container
 from tests.unit.object import test_ssync as ssync
@@ -89,7 +90,7 @@ def until(condition):
 
 def test_ssync_reports_507_frees_its_session_and_completes_the_write_later(tmp_path, hang):
     node = ObjectNode(tmp_path, replication_concurrency="1")
-    hang.at(DiskEngine, "store", tmp_path / "sdb1")
+    hang.at(PackedEngine, "store", tmp_path / "sdb1")
     assert b":ERROR: 507 " in ssync.say(node, ssync.put()).body
     assert ssync.say(node, device="sdb2").body.decode().endswith(ssync.DONE)
     hang.heal()
@@ -125,7 +126,7 @@ def test_a_repair_push_of_a_database_reports_507(tmp_path, hang):
 
 def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
     name = "/AUTH_r/c/o"
-    with StorageNodes(tmp_path, engine=FILES) as nodes:
+    with StorageNodes(tmp_path) as nodes:
         copies = Copies(nodes)
         source, target, _ = copies.primaries(name)
         copies.put(source, name)
@@ -163,7 +164,7 @@ class HangingRsync(DatabaseRsync):
 
 def test_rsync_of_objects_is_stopped_when_the_receiving_drive_goes_out_of_service(tmp_path, hang, caplog):
     name = "/AUTH_r/c/o"
-    with StorageNodes(tmp_path, engine=FILES) as nodes:
+    with StorageNodes(tmp_path) as nodes:
         copies = Copies(nodes)
         *others, receiver = copies.primaries(name)
         for node in others:
@@ -200,7 +201,7 @@ def unreadable(*_):
 
 
 def test_an_unreadable_drive_does_not_end_the_search_for_partitions_of_objects(tmp_path, monkeypatch):
-    with StorageNodes(tmp_path, engine=FILES) as nodes:
+    with StorageNodes(tmp_path) as nodes:
         monkeypatch.setattr(PartitionDirectories, "numbered", unreadable)
         assert run_pass(make_replicator(nodes, 0))[FAILURES]
 

@@ -20,7 +20,7 @@ CONTAINER = "/v1/AUTH_a/c"
 def nodes(tmp_path, monkeypatch):
     """A node whose log is mostly overwritten versions."""
     shrink_limits(monkeypatch)
-    with StorageNodes(tmp_path, nodes=1, engine="egg:objstore#packed") as running:
+    with StorageNodes(tmp_path, nodes=1) as running:
         proxy = running.proxy()
         proxy.put(CONTAINER)
         for number in range(30):

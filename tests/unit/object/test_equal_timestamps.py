@@ -4,10 +4,10 @@ from contextlib import closing
 
 import pytest
 
-from objstore.core.policy import FILE_ENGINE, PACKED_ENGINE
 from objstore.wire.consistency.promise import WriteOrder
 from tests.support.fragments import erasure_node, fragment_metadata
 from tests.support.object_server import FakeBody
+from tests.support.packed import write_only_files
 
 PATH = "/sdb1/0/AUTH_a/c/o"
 
@@ -27,9 +27,14 @@ class OvertakenBody(FakeBody):
 
 @pytest.mark.parametrize(("second", "status"), [(b"first", 201), (b"other", 409)])
 @pytest.mark.parametrize("order", [WriteOrder.BY_DATE, WriteOrder.LAST])
-@pytest.mark.parametrize(("policy", "engine"), [("0", FILE_ENGINE), ("1", FILE_ENGINE), ("1", PACKED_ENGINE)])
-def test_a_put_does_not_replace_one_that_has_overtaken_it(tmp_path, policy, engine, order, second, status):
-    node = erasure_node(tmp_path, engine)
+@pytest.mark.parametrize("policy", ["0", "1"])
+@pytest.mark.parametrize("is_file", [False, True], ids=["record", "file"])
+def test_a_put_does_not_replace_one_that_has_overtaken_it(
+    tmp_path, monkeypatch, policy, is_file, order, second, status
+):
+    if is_file:
+        write_only_files(monkeypatch)
+    node = erasure_node(tmp_path)
     common = {"x-backend-storage-policy-index": policy, "x-timestamp": "1795238300.00000"}
 
     def put(content, body):

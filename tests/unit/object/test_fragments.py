@@ -8,7 +8,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from objstore.core.policy import FILE_ENGINE, PACKED_ENGINE
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.handlers.writes import RecordCommits
@@ -22,11 +21,11 @@ from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import parse_response, response_line
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.fragments import Fragment, FragmentVersions, commit_headers
-from objstore.wire.object_put import Framing, commit_document, mime_epilogue, mime_preamble
 from objstore.wire.replication.records import ReplicatedRecord
 from objstore.wire.write_records import commit_fields, object_fields
 from tests.support.fragments import erasure_node, fragment_metadata, prepared
-from tests.support.object_server import SECRETS, FakeBody, LineBody
+from tests.support.object_server import SECRETS, LineBody
+from tests.support.packed import write_only_files
 from tests.support.storage_nodes import eventually
 
 NAME = "/AUTH_a/c/o"
@@ -38,14 +37,11 @@ NO_COMMIT, LAST = {"x-backend-no-commit": "True"}, dict(WriteOrder.LAST.headers)
 ROW = ("PUT", len(b"the object"), hashlib.md5(b"the object").hexdigest())
 
 
-@pytest.fixture(params=[FILE_ENGINE, PACKED_ENGINE])
-def engine_name(request):
-    return request.param
-
-
-@pytest.fixture
-def node(tmp_path, engine_name):
-    node = erasure_node(tmp_path, engine_name)
+@pytest.fixture(params=["records", "files"])
+def node(request, tmp_path, monkeypatch):
+    if request.param == "files":
+        write_only_files(monkeypatch)
+    node = erasure_node(tmp_path)
     yield node
     node.app.close()
 
@@ -57,13 +53,6 @@ def call(node, method, at=None, headers=None, body=b""):
 def put(node, at, headers=NO_COMMIT, body=b"archive", index=1, content=b"the object"):
     own = {"content-length": str(len(body)), "x-objstore-body-crc32c": crc_text(crc32c(body))}
     return call(node, "PUT", at, fragment_metadata(index, content) | own | TARGETS | headers, body)
-
-
-def put_in_two_phases(node, at, body=b"archive", footers=None, *, commits=True):
-    footers = fragment_metadata(1) | {"X-Objstore-Body-Crc32c": crc_text(crc32c(body))} | (footers or {})
-    first = mime_preamble("b") + body + mime_epilogue("b", footers, is_last=False)
-    headers = dict(Framing("b", None, has_commit=True).headers()) | {"content-type": "text/plain"} | TARGETS
-    return call(node, "PUT", at, headers, FakeBody([first, commit_document("b")] if commits else [first]))
 
 
 def versions(node):
@@ -91,24 +80,23 @@ def test_a_prepared_fragment_is_invisible_and_unlisted_until_its_commit(node):
     assert call(node, "GET", headers={"range": "bytes=2-100"}).body == b"chive"
 
 
-def test_only_swifts_layout_needs_the_md5_of_an_archive(node, engine_name):
+def test_an_archive_with_a_crc_gets_no_md5(node):
     assert put(node, T1, {}).status == 201
-    md5 = hashlib.md5(b"archive").hexdigest() if engine_name == FILE_ENGINE else ""
-    assert (call(node, "HEAD").headers["etag"], rows(node)) == (f'"{md5}"', [ROW])
+    assert (call(node, "HEAD").headers["etag"], rows(node)) == ('""', [ROW])
 
 
 @pytest.mark.parametrize("body", [b"", b"archive", b"x" * 3_000_000], ids=["empty", "small", "streamed"])
-def test_the_second_100_continue_follows_the_prepare(node, body):
-    cut = put_in_two_phases(node, T1, body, commits=False)
-    assert (cut.status, dict(cut.interim[1])["x-objstore-versions"], rows(node)) == (499, f"{T1.internal}#1", [])
-    assert put_in_two_phases(node, T2, body, {"X-Objstore-Timestamp": T3.internal}).status == 201
-    assert (call(node, "GET").body, versions(node), rows(node)) == (body, (Fragment(T3, 1),), [ROW])
+def test_the_response_to_a_prepare_lists_the_versions(node, body):
+    answer = put(node, T1, body=body)
+    assert (answer.status, answer.headers["x-objstore-versions"], rows(node)) == (201, f"{T1.internal}#1", [])
+    assert (put(node, T2, body=body).status, call(node, "COMMIT", T2, TARGETS).status) == (201, 201)
+    assert (call(node, "GET").body, versions(node), rows(node)) == (body, (Fragment(T2, 1),), [ROW])
 
 
 def test_a_fragment_file_is_stored_with_few_listings_of_its_directory(node, monkeypatch):
     listed, listdir = [], os.listdir
     monkeypatch.setattr(os, "listdir", lambda path: listed.append(str(path)) or listdir(path))
-    assert put_in_two_phases(node, T1, b"x" * 3_000_000).status == 201
+    assert put(node, T1, {}, b"x" * 3_000_000).status == 201
     assert sum(path.endswith(HASH) for path in listed) <= 10
 
 
@@ -117,8 +105,8 @@ def test_a_newer_prepared_version_is_reported_but_refuses_only_an_ordered_write(
     refusal = put(node, T1, NO_COMMIT | LAST)
     assert (refusal.status, refusal.headers["x-backend-timestamp"]) == (409, T2.internal)
     assert call(node, "DELETE", T1, LAST).status == 409
-    answer = put_in_two_phases(node, T1)
-    assert (answer.status, dict(answer.interim[0])["x-objstore-later"]) == (201, T2.internal)
+    answer = put(node, T1, {})
+    assert (answer.status, answer.headers["x-objstore-later"]) == (201, T2.internal)
     assert versions(node) == (prepared(T2, 1), Fragment(T1, 1))
 
 
@@ -267,12 +255,13 @@ def test_what_a_receiver_wants_of_an_offer(node, offer, wanted, after):
     assert (found, versions(node)) == (wanted, after or before)
 
 
-def test_a_delivered_fragment_keeps_its_index_and_commit_state(node, engine_name):
+@pytest.mark.parametrize("as_records", [True, False], ids=["frames", "subrequests"])
+def test_a_delivered_fragment_keeps_its_index_and_commit_state(node, as_records):
     delivered = [Fragment(T1, 0), Fragment(T1, 3), prepared(T2, 2)]
     updates = b""
     for at, index, is_committed in delivered:
         headers = fragment_metadata(index) | ({} if is_committed else NO_COMMIT)
-        if engine_name == PACKED_ENGINE:
+        if as_records:
             frame = ReplicatedRecord(0, "PUT", at.internal, NAME, headers, b"archive", crc32c(b"archive")).encode()
             updates += b":RECORDS: %d\r\n" % len(frame) + frame
         else:
@@ -282,6 +271,4 @@ def test_a_delivered_fragment_keeps_its_index_and_commit_state(node, engine_name
     assert (versions(node), rows(node)) == (tuple(reversed(delivered)), [])
     stored = call(node, "HEAD", headers={"x-backend-fragment-preferences": "[]"})
     assert "x-backend-no-commit" not in stored.headers
-    assert FragmentVersions.of(200, {k: v for k, v in stored.headers.items() if "objstore" not in k}).fragments == (
-        versions(node)
-    )
+    assert FragmentVersions.of(200, stored.headers).fragments == (versions(node))

@@ -2,24 +2,20 @@
 
 import errno
 import hashlib
-import json
 import os
 
 import pytest
 
 from objstore.core import pickles
-from objstore.runtime.checksum import crc32c, crc_text
-from objstore.runtime.disk.devices import Devices
-from objstore.storage.files.engine import DiskEngine
 from objstore.storage.outbox import pending
-from tests.support.clock import SimClock
 from tests.support.descriptors import open_descriptors
-from tests.support.object_server import SECRETS, FakeBody, ObjectNode
+from tests.support.object_server import FakeBody, ObjectNode
+from tests.support.objects import make_packed_engine
+from tests.support.packed import LARGE
 from tests.support.recording_fs import RecordingFs
 
 PATH = "/sdb1/5/AUTH_a/c/o"
 CONTAINER = {"X-Container-Host": "127.0.0.1:6201", "X-Container-Device": "sdc", "X-Container-Partition": "9"}
-BOUNDARY = "b" * 64
 
 
 @pytest.fixture
@@ -27,151 +23,14 @@ def node(tmp_path):
     return ObjectNode(tmp_path)
 
 
-def mime(body, footers, *, md5=None, commit=False, boundary=BOUNDARY):
-    document = json.dumps(footers).encode()
-    digest = md5 or hashlib.md5(document).hexdigest()
-    line = b"--" + boundary.encode()
-    return (
-        line + b"\r\nX-Document: object body\r\n\r\n" + body + b"\r\n" + line
-        + b"\r\nX-Document: object metadata\r\nContent-MD5: " + digest.encode() + b"\r\n\r\n" + document
-        + b"\r\n" + line + (b"\r\n" if commit else b"--\r\n")
-    )  # fmt: skip
-
-
-def put_with_footers(node, body, footers, *, headers=None, raw=None, piece=1 << 30, more=(), cut=False):
-    lines = {
-        "x-timestamp": "1795238400.00000", "content-type": "text/plain", "transfer-encoding": "chunked",
-        "x-backend-obj-metadata-footer": "yes", "x-backend-obj-multipart-mime-boundary": BOUNDARY, **(headers or {}),
-    }  # fmt: skip
-    source = FakeBody([raw if raw is not None else mime(body, footers), *more], piece=piece, cut=cut)
-    return node.call("PUT", PATH, lines, source)
-
-
 def stored(node):
     return node.call("GET", PATH)
 
 
-class TestFooters:
-    def test_footers_are_stored_and_offered(self, node):
-        answer = put_with_footers(node, b"hello", {"X-Object-Sysmeta-X": "1", "X-Object-Transient-Sysmeta-Y": "2"})
-        assert answer.status == 201
-        assert answer.interim == [[("X-Obj-Metadata-Footer", "yes")]]
-        found = stored(node)
-        assert found.body == b"hello"
-        assert (found.headers["x-object-sysmeta-x"], found.headers["x-object-transient-sysmeta-y"]) == ("1", "2")
-
-    @pytest.mark.parametrize("piece", [1, 7, 64, 1 << 20])
-    @pytest.mark.parametrize("says_length", [True, False])
-    def test_in_pieces_of_any_size(self, node, piece, says_length):
-        body = b"\r\n--" + BOUNDARY[:-1].encode() + b"\r\n" * 50 + b"x" * 300 + b"\r"
-        headers = {"x-backend-obj-content-length": str(len(body))} if says_length else {}
-        footers = {"Etag": hashlib.md5(body).hexdigest()}
-        assert put_with_footers(node, body, footers, piece=piece, headers=headers).status == 201
-        assert stored(node).body == body
-
-    @pytest.mark.parametrize(("length", "status"), [(4, 400), (6, 400), (5000, 499)])
-    def test_a_length_that_is_wrong(self, node, length, status):
-        headers = {"x-backend-obj-content-length": str(length)}
-        assert put_with_footers(node, b"hello", {}, headers=headers).status == status
-        assert stored(node).status == 404
-
-    def test_an_object_without_an_end(self, node):
-        raw = mime(b"", {}).split(b"\r\n\r\n")[0] + b"\r\n\r\nhello"
-        for tail in (b"", b"\r", b"\r\n--bb"):
-            assert put_with_footers(node, b"", {}, raw=raw + tail).status == 499
-        assert stored(node).status == 404
-
-    def test_an_etag_in_the_footers_is_checked(self, node):
-        assert put_with_footers(node, b"hello", {"Etag": "0" * 32}).status == 422
-        assert stored(node).status == 404
-
-    def test_footers_that_do_not_match_their_md5(self, node):
-        assert put_with_footers(node, b"", {}, raw=mime(b"hello", {}, md5="0" * 32)).status == 422
-        assert stored(node).status == 404
-
-    @pytest.mark.parametrize(
-        ("raw", "status"),
-        [
-            (b"--" + BOUNDARY.encode() + b"\r\n\r\nhello\r\n--" + BOUNDARY.encode() + b"--\r\n", 400),
-            (mime(b"hello", {})[:-90], 400),
-            (b"hello", 400),
-            (mime(b"hello", []), 400),
-            (mime(b"hello", {}).replace(b"Content-MD5", b"Content-XXX"), 400),
-            (b"", 400),
-            (mime(b"x" * 5000, {}, boundary="c" * 64), 400),
-        ],
-        ids=["no footers", "cut footers", "no mime", "a list", "no md5", "nothing", "another boundary"],
-    )
-    def test_broken_framing_stores_nothing(self, node, raw, status):
-        assert put_with_footers(node, b"", {}, raw=raw).status == status
-        assert stored(node).status == 404
-
-    def test_a_sender_that_goes_away_in_the_middle(self, node):
-        assert put_with_footers(node, b"", {}, raw=mime(b"hello" * 1000, {})[:1000], cut=True).status == 499
-        assert stored(node).status == 404
-
-    def test_the_boundary_is_required(self, node):
-        answer = put_with_footers(node, b"x", {}, headers={"x-backend-obj-multipart-mime-boundary": ""})
-        assert answer.status == 400
-
-    def test_two_phases(self, node):
-        commit = b"X-Document: put commit\r\n\r\nput_commit_confirmation\r\n--" + BOUNDARY.encode() + b"--"
-        answer = put_with_footers(
-            node, b"", {}, raw=mime(b"hello", {}, commit=True), more=[commit],
-            headers={"x-backend-obj-multiphase-commit": "yes"},
-        )  # fmt: skip
-        assert answer.status == 201
-        assert answer.interim == [[("X-Obj-Multiphase-Commit", "yes"), ("X-Obj-Metadata-Footer", "yes")]] * 2
-        assert stored(node).body == b"hello"
-
-    def test_a_commit_that_never_comes(self, node):
-        headers = {"x-backend-obj-multiphase-commit": "yes"}
-        answer = put_with_footers(node, b"", {}, raw=mime(b"hello", {}, commit=True), headers=headers)
-        assert answer.status == 499
-        assert stored(node).status == 404
-
-
-class TestCrcInsteadOfMd5:
-    BODY = os.urandom(300_000)
-    OFFER = {"x-backend-objstore-crc": "yes"}
-
-    def footers(self, **changes):
-        return {
-            "Etag": hashlib.md5(self.BODY).hexdigest(),
-            "X-Objstore-Body-Crc32c": crc_text(crc32c(self.BODY)),
-            **changes,
-        }
-
-    def test_is_offered_and_accepted(self, node):
-        answer = put_with_footers(node, self.BODY, self.footers(), headers=self.OFFER)
-        assert answer.status == 201
-        assert {("X-Objstore-Crc", "yes"), ("X-Objstore-Targets", "yes")} <= set(answer.interim[0])
-        assert answer.headers["etag"] == f'"{hashlib.md5(self.BODY).hexdigest()}"'
-        found = stored(node)
-        assert found.body == self.BODY
-        assert not any("crc" in name for name in found.headers), "an inner matter"
-
-    def test_the_sender_is_believed_about_the_etag(self, node):
-        """That is the point: MD5 is computed once, at the proxy."""
-        footers = self.footers(Etag="1" * 32)
-        assert put_with_footers(node, self.BODY, footers, headers=self.OFFER).status == 201
-        assert stored(node).headers["etag"] == '"' + "1" * 32 + '"'
-
-    @pytest.mark.parametrize(
-        "changes", [{"X-Objstore-Body-Crc32c": "00000000"}, {"X-Objstore-Body-Crc32c": "junk"}, {"Etag": ""}]
-    )
-    def test_a_wrong_checksum_is_refused(self, node, changes):
-        assert put_with_footers(node, self.BODY, self.footers(**changes), headers=self.OFFER).status == 422
-        assert stored(node).status == 404
-
-    def test_is_not_offered_unasked(self, node):
-        answer = put_with_footers(node, b"hello", {})
-        assert answer.interim[0] == [("X-Obj-Metadata-Footer", "yes")], "a foreign proxy sees nothing of ours"
-
-    def test_the_stored_checksum_cannot_be_forged(self, node):
-        forged = {"x-object-sysmeta-objstore-crc32c": "00000000"}
-        node.call("PUT", PATH, {"x-timestamp": "1", "content-type": "a/b", "content-length": "5", **forged}, b"hello")
-        assert stored(node).body == b"hello"
+def test_the_stored_checksum_cannot_be_forged(node):
+    forged = {"x-object-sysmeta-objstore-crc32c": "00000000"}
+    node.call("PUT", PATH, {"x-timestamp": "1", "content-type": "a/b", "content-length": "5", **forged}, b"hello")
+    assert stored(node).body == b"hello"
 
 
 class TestInBlocks:
@@ -191,12 +50,6 @@ class TestInBlocks:
         assert node.call("PUT", PATH, lines | framing, FakeBody([body], piece=piece)).status == 201
         assert stored(node).body == body
 
-    def test_with_footers(self, node):
-        body = os.urandom(50_000)
-        footers = {"Etag": hashlib.md5(body).hexdigest(), "X-Objstore-Body-Crc32c": crc_text(crc32c(body))}
-        assert put_with_footers(node, body, footers, headers={"x-backend-objstore-crc": "yes"}).status == 201
-        assert stored(node).body == body
-
     def test_a_sender_that_goes_away_leaves_nothing_open(self, node):
         before = open_descriptors()
         lines = {"x-timestamp": "1", "content-type": "a/b", "content-length": "60000"}
@@ -206,12 +59,9 @@ class TestInBlocks:
         assert open_descriptors() <= before
 
     def test_a_disk_that_fills_up_in_the_middle(self, tmp_path):
-        engine = DiskEngine(
-            Devices(tmp_path, mount_check=False), SECRETS, SimClock(),
-            fs=RecordingFs(fail={"write": OSError(errno.ENOSPC, "full")}),
-        )  # fmt: skip
+        engine = make_packed_engine(tmp_path, fs=RecordingFs(fail={"write": OSError(errno.ENOSPC, "full")}))
         node = ObjectNode(tmp_path, engine=engine, network_chunk_size="4096")
-        assert node.put(PATH, b"x" * 50_000).status == 507
+        assert node.put(PATH, LARGE).status == 507
         assert node.put(PATH, b"x").status == 507
         assert stored(node).status == 404
 
@@ -235,11 +85,6 @@ class TestRefusals:
         lines = {"x-timestamp": "1", "content-type": "a/b", "content-length": "10"}
         assert node.call("PUT", PATH, lines, b"short").status == 499
         assert stored(node).status == 404
-
-    def test_a_body_longer_than_the_proxy_said(self, node):
-        lines = {"x-timestamp": "1", "content-type": "a/b", "transfer-encoding": "chunked"}
-        answer = node.call("PUT", PATH, {**lines, "x-backend-obj-content-length": "3"}, b"longer")
-        assert answer.status == 413
 
     def test_conflicts_come_before_the_body_is_read(self, node):
         node.put(PATH, b"new", "1795238400.00000")
@@ -283,12 +128,12 @@ class TestWhatIsKept:
 
     def test_container_update_overrides(self, node):
         override = "x-backend-container-update-override-"
-        footers = {override + "etag": "e" * 32, override + "size": "99"}
-        put_with_footers(node, b"hello", footers, headers=CONTAINER)
+        sent = {override + "etag": "e" * 32, override + "size": "99"}
+        node.put(PATH, b"hello", **sent, **CONTAINER)
         (_, row, _) = node.delivery.rows[0]
         assert (row.etag, row.size, row.content_type) == ("e" * 32, 99, "text/plain")
         sysmeta = {"x-object-sysmeta-container-update-override-etag": "s" * 32, **CONTAINER}
-        put_with_footers(node, b"hello", footers, headers={**sysmeta, "x-timestamp": "1795238401.00000"})
+        node.put(PATH, b"hello", "1795238401.00000", **sent, **sysmeta)
         assert node.delivery.rows[1][1].etag == "s" * 32, "the stored override wins"
         assert override + "etag" not in stored(node).headers
 
@@ -363,47 +208,6 @@ class TestRows:
             "DELETE", ".expiring_objects", "1795328400-AUTH_a/c/o",
         )  # fmt: skip
 
-    def test_footers_name_more_targets(self, node):
-        """Those of an object server that was lost in the middle of the body (proxy/orphans.py)."""
-        footers = {
-            "X-Objstore-Container-Partition": "9", "X-Objstore-Container-Host": "127.0.0.1:7,127.0.0.1:8",
-            "X-Objstore-Container-Device": "sdx,sdy",
-        }  # fmt: skip
-        assert put_with_footers(node, b"hello", footers, headers=CONTAINER).status == 201
-        own = [t.path for t, _, _ in node.delivery.rows if t.port not in (7, 8)]
-        more = [(t.port, t.path) for t, _, _ in node.delivery.rows if t.port in (7, 8)]
-        assert len(own) == 1
-        assert more == [(7, "/sdx/9/AUTH_a/c"), (8, "/sdy/9/AUTH_a/c")]
-        assert not any("objstore" in name for name in stored(node).headers)
-
-    def test_a_server_without_targets_of_its_own_tells_those_of_the_footers(self, node):
-        footers = {
-            "X-Objstore-Container-Partition": "9", "X-Objstore-Container-Host": "127.0.0.1:7",
-            "X-Objstore-Container-Device": "sdx",
-        }  # fmt: skip
-        put_with_footers(node, b"hello", footers)
-        assert [t.path for t, _, _ in node.delivery.rows] == ["/sdx/9/AUTH_a/c"]
-
-    def test_a_target_that_head_and_footers_name_is_told_once(self, node):
-        footers = {name.replace("x-container", "x-objstore-container"): value for name, value in CONTAINER.items()}
-        put_with_footers(node, b"hello", footers, headers=CONTAINER)
-        assert len(node.delivery.rows) == 1
-
-    def test_footers_that_make_no_sense_leave_the_row_to_the_updater(self, node):
-        footers = {"X-Objstore-Container-Host": "127.0.0.1:7,127.0.0.1:8", "X-Objstore-Container-Device": "sdx"}
-        assert put_with_footers(node, b"hello", footers, headers=CONTAINER).status == 201
-        assert len(node.delivery.rows) == 1
-        assert len(deferred(node)) == 1
-
-    def test_footers_name_more_targets_of_the_expiry_queue(self, node):
-        expiry = {"x-delete-at": "1795328378", "x-delete-at-container": "1795305597"}
-        footers = {
-            "X-Objstore-Delete-At-Partition": "7", "X-Objstore-Delete-At-Host": "127.0.0.1:3",
-            "X-Objstore-Delete-At-Device": "sdd",
-        }  # fmt: skip
-        put_with_footers(node, b"hello", footers, headers=expiry)
-        assert [t.path for t, _, _ in node.delivery.rows] == ["/sdd/7/.expiring_objects/1795305597"]
-
     def test_a_put_of_the_very_object_that_is_there_tells_the_targets_it_names(self, node):
         """Those of a server that was lost before its answer (proxy/orphans.py): it sends no body, but the ETag."""
         node.put(PATH, b"hello", x_object_sysmeta_container_update_override_etag="f" * 32)
@@ -435,13 +239,3 @@ class TestRows:
         node.put(PATH, b"x", x_delete_at="1", x_backend_replication="True", x_delete_at_host="127.0.0.1:3",
                  x_delete_at_device="sdd", x_delete_at_partition="7")  # fmt: skip
         assert node.delivery.rows == []
-
-
-def test_a_ring_that_grows_gets_a_second_name(node):
-    node.put(PATH, b"x", x_backend_next_part_power="10")
-    address = node.address(PATH)
-    new = str(int(address.hash_hex[:8], 16) >> 22)
-    twin = node.root / "sdb1" / "objects" / new / address.suffix / address.hash_hex / "1795238400.00000.data"
-    assert twin.stat().st_ino == (node.directory(PATH) / "1795238400.00000.data").stat().st_ino
-    node.call("DELETE", PATH, {"x-timestamp": "1795238401.00000", "x-backend-next-part-power": "10"})
-    assert [path.name for path in twin.parent.iterdir()] == ["1795238401.00000.ts"]

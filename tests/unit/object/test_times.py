@@ -6,7 +6,7 @@ import pytest
 
 from objstore.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.engine import DiskEngine
+from objstore.storage.packed.engine import PackedEngine
 from objstore.wire.consistency.times import PROTOCOL, STALE, parse_response, request_line
 from tests.support.object_server import ObjectNode
 
@@ -71,7 +71,7 @@ def test_a_stale_replica_reports_that_in_both_protocols(node, path, status):
 def test_a_query_that_fails_unexpectedly_is_logged_and_the_next_is_served(node, monkeypatch, caplog):
     lines = lines_of(node)
     with monkeypatch.context() as patched, caplog.at_level(logging.ERROR):
-        patched.setattr(DiskEngine, "live", None)
+        patched.setattr(PackedEngine, "live", None)
         assert lines.respond(f"0 {KEPT}\n".encode()) == b"500 -\n"
     assert KEPT in caplog.text
     assert lines.respond(f"0 {GONE}\n".encode()) == b"404 - 1795238402.00000\n"
@@ -91,8 +91,8 @@ def test_a_replica_whose_sync_state_changes_during_a_read_does_not_count(node, m
     def noting(read):
         return lambda *arguments: reads.append(read) or read(*arguments)
 
-    monkeypatch.setattr(DiskEngine, "open", noting(DiskEngine.open))
-    monkeypatch.setattr(DiskEngine, "live", noting(DiskEngine.live))
+    monkeypatch.setattr(PackedEngine, "open", noting(PackedEngine.open))
+    monkeypatch.setattr(PackedEngine, "live", noting(PackedEngine.live))
     assert STALE not in node.call(method, KEPT, {"X-Timestamp": "1795238403.00000"}).headers
     reads.clear()
     monkeypatch.setattr(SyncStateStore, "covers", lambda *_: bool(reads) == is_stale_first)

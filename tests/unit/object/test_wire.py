@@ -1,4 +1,4 @@
-"""Recorded conversations with an object server, replayed: vectors/wire/{object,footers,updater,direct-object}.jsonl.
+"""Recorded conversations with an object server, replayed: vectors/wire/{object,updater,direct-object}.jsonl.
 
 Requests to the four recorded servers go to one app that has all four drives. Everything is compared except error bodies
 and their accompanying texts.
@@ -16,23 +16,6 @@ NOT_OURS = {
     "direct-object.healthcheck#1": "answered by a filter, not by the app",
     "direct-object.put-bad-length#1": "refused by the HTTP layer",
     "object.put-507#2": "the device was unmounted by hand",
-    **dict.fromkeys(
-        (
-            f"footers.{name}"
-            for name in (
-                "slo-put#2",
-                "slo-put#3",
-                "slo-get#3",
-                "slo-get#4",
-                "slo-delete#3",
-                "slo-delete#4",
-                "dlo-get#4",
-                "dlo-get#5",
-                "dlo-get#6",
-            )
-        ),
-        "on segments whose upload was not recorded",
-    ),
 }
 
 
@@ -47,7 +30,6 @@ def recorded(name):
 def conversation():
     """What the proxy sent, in the order it was recorded, then what was typed by hand."""
     yield from recorded("object")
-    yield from recorded("footers")
     yield from (record for record in recorded("updater") if record["from"] == "proxy-server")
     yield from recorded("direct-object")
 
@@ -121,18 +103,3 @@ def test_recorded_conversations(tmp_path):
             failures.append(f"{record['id']}: {error}")
     assert count > 100
     assert not failures, "\n\n".join(failures)
-
-
-def test_recorded_replicate_calls(tmp_path):
-    """Those whose answer does not depend on what the partition held."""
-    node = ObjectNode(tmp_path)
-    wanted = {"hashes-suffix", "hashes-two-suffixes", "hashes-empty", "hashes-bad-partition", "hashes-bad-suffix"}
-    count = 0
-    for record in recorded("replicate-object"):
-        operation = record["id"].partition(".")[2].partition("#")[0]
-        if operation in wanted:
-            answer = play(node, record)
-            assert answer.status == record["response"]["status"], operation
-            assert answer.body == b64decode(record["response"]["body"]["base64"]), operation
-            count += 1
-    assert count == len(wanted)

@@ -16,9 +16,9 @@ from tests.support.objects import make_disk_engine, make_memory_engine, make_pac
 
 NOW = 1_700_000_100.0
 ENGINES = {
-    "disk": make_disk_engine,
+    "no ring": make_disk_engine,
     "packed": make_packed_engine,
-    "unpacking": partial(make_packed_engine, is_packing=False),
+    "files": partial(make_packed_engine, writes_files=True),
     "memory": make_memory_engine,
 }
 make_address = partial(objects.make_address, partition="0")

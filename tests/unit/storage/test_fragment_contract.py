@@ -9,7 +9,7 @@ from objstore.core import pickles
 from objstore.core.errors import Conflict, Corrupt, LostPromise
 from objstore.core.timestamp import ZERO
 from objstore.runtime.checksum import crc32c
-from objstore.storage.engine import Absent
+from objstore.storage.engine import CRC_ETAG, Absent
 from objstore.storage.reclaim import RECLAIM_AGE_S
 from objstore.storage.resolve import resolve, versions_of
 from objstore.wire.consistency.promise import WriteOrder
@@ -17,7 +17,7 @@ from objstore.wire.fragments import CommitResult, Fragment, Preference, split_di
 from tests.support.clock import SimClock
 from tests.support.fragments import archive_of, fragment_metadata, prepared, store_fragment
 from tests.support.objects import LARGE_METADATA, directory_of, make_disk_engine, make_packed_engine, names_of, ts
-from tests.support.packed import LARGE, NOW, address, convert, maintain, remove_index, shrink_limits
+from tests.support.packed import LARGE, NOW, address, maintain, pack_files, remove_index, shrink_limits
 from tests.unit.storage.test_engine_contract import ENGINES
 
 ADDRESS = address("o")
@@ -234,7 +234,7 @@ def test_the_live_fragments_of_a_directory(names, live, data):
 
 
 def test_files_have_swifts_names_and_hashes(tmp_path, clock):
-    engine = make_packed_engine(tmp_path, clock, is_packing=False, erasure_coded={0})
+    engine = make_packed_engine(tmp_path, clock, writes_files=True, erasure_coded={0})
     store_fragment(engine, ADDRESS, prepared(T1, 2), **LARGE_METADATA)
     assert f"{T1.internal}#2.data" in names_of(tmp_path, ADDRESS)
     engine.commit_version(ADDRESS, T1)
@@ -250,11 +250,10 @@ def test_files_have_swifts_names_and_hashes(tmp_path, clock):
 def test_a_legacy_marker_commits_in_both_forms(tmp_path, clock):
     store_fragment(make_disk_engine(tmp_path, clock), ADDRESS, prepared(T1), etag=md5(b"archive").hexdigest())
     (directory_of(tmp_path, ADDRESS) / f"{T1.internal}.durable").touch()
-    for is_packing, names in ((True, []), (False, [f"{T1.internal}#0#d.data"])):
-        engine = make_packed_engine(tmp_path, clock, is_packing=is_packing)
-        assert archive_of(engine, ADDRESS) == b"archive"
-        assert (convert(engine), names_of(tmp_path, ADDRESS)) == (1, names)
-        assert archive_of(engine, ADDRESS) == b"archive"
+    engine = make_packed_engine(tmp_path, clock)
+    assert archive_of(engine, ADDRESS) == b"archive"
+    assert (pack_files(engine), names_of(tmp_path, ADDRESS)) == (1, [])
+    assert archive_of(engine, ADDRESS) == b"archive"
 
 
 def test_the_checksum_that_swift_copies_to_a_rebuilt_fragment_is_ignored(tmp_path, clock):
@@ -262,7 +261,7 @@ def test_the_checksum_that_swift_copies_to_a_rebuilt_fragment_is_ignored(tmp_pat
     store_fragment(engine, ADDRESS, Fragment(T1, 0), b"source", etag=md5(b"source").hexdigest())
     with engine.open(ADDRESS) as source:
         headers = source.headers | fragment_metadata(1) | {"etag": md5(b"target").hexdigest()}
-    engine.restore(ADDRESS, f"{T1.internal}#1#d.data", headers, b"target")
+    engine.store(ADDRESS, b"target", source.crc32c, T1, headers | {CRC_ETAG: source.etag}, fragment=Fragment(T1, 1))
     with engine.open(ADDRESS) as rebuilt:
         assert (source.crc32c, rebuilt.crc32c) == (crc32c(b"source"), None)
 
@@ -279,16 +278,6 @@ def test_a_read_quarantines_only_the_damaged_fragment(tmp_path, clock, make):
 
 
 # The packed engine
-
-
-def test_unpacking_gives_every_archive_the_etag_that_swift_needs(tmp_path, clock):
-    committed(make_packed_engine(tmp_path, clock), T1)
-    store_fragment(make_packed_engine(tmp_path, clock), ADDRESS, prepared(T2), LARGE)
-    engine = make_packed_engine(tmp_path, clock, is_packing=False, erasure_coded={0})
-    assert [convert(engine), convert(engine), fragments(engine)] == [2, 0, (prepared(T2), Fragment(T1, 0))]
-    for preferences, body in ((None, b"old"), ([], LARGE)):
-        with engine.open(ADDRESS, preferences) as stored:
-            assert (stored.etag, stored.crc32c) == (md5(body).hexdigest(), crc32c(body))
 
 
 def test_a_commit_does_not_write_the_body_again(tmp_path, clock):
@@ -336,7 +325,7 @@ def everything_in(engine):
 
 @pytest.mark.long_except("0")
 @pytest.mark.parametrize("seed", range(60))
-def test_compaction_conversion_and_rebuilds_change_no_fragment(tmp_path, clock, monkeypatch, seed):
+def test_compaction_packing_and_rebuilds_change_no_fragment(tmp_path, clock, monkeypatch, seed):
     shrink_limits(monkeypatch)
     rng, model = random.Random(seed), ENGINES["memory"](tmp_path / "model", clock)
     engine = make_packed_engine(tmp_path, clock)
@@ -345,9 +334,9 @@ def test_compaction_conversion_and_rebuilds_change_no_fragment(tmp_path, clock, 
         assert change(engine) == change(model), step
         if step % 10 == 9:
             clock.advance(400)
-            action = rng.choice(["compact", "rebuild", "pack", "unpack"])
+            action = rng.choice(["compact", "rebuild", "pack", "write files"])
             if action == "rebuild":
                 remove_index(tmp_path)
-            engine = make_packed_engine(tmp_path, clock, is_packing=action != "unpack")
-            (maintain if action in ("compact", "rebuild") else convert)(engine)
+            engine = make_packed_engine(tmp_path, clock, writes_files=action == "write files")
+            (pack_files if action == "pack" else maintain)(engine)
             assert everything_in(engine) == everything_in(model), (step, action)

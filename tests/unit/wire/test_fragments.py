@@ -2,7 +2,6 @@
 
 import pytest
 
-from objstore.core import pickles
 from objstore.core.timestamp import Timestamp
 from objstore.wire.fragments import (
     Fragment,
@@ -33,7 +32,7 @@ def test_versions_survive_their_header(versions, committed, latest):
     assert (versions.committed, versions.latest, versions.times.is_there) == (committed, latest, committed is not None)
 
 
-def test_swifts_404_reports_a_tombstone():
+def test_a_404_without_versions_reports_a_tombstone():
     assert FragmentVersions.of(404, {"x-backend-timestamp": T1.internal}) == FragmentVersions(deleted=T1)
 
 
@@ -42,7 +41,6 @@ def test_swifts_404_reports_a_tombstone():
     [
         {"x-backend-data-timestamp": T1.internal},
         *({"x-objstore-versions": text} for text in ("", "1", "x#1", "1#x")),
-        *({"x-backend-fragments": text} for text in ("{", "[]", '{"x": [1]}', '{"1": 1}', '{"1": ["x"]}')),
     ],
 )
 def test_an_invalid_list_of_versions_is_never_taken_for_an_empty_one(headers):
@@ -56,16 +54,15 @@ def test_preferences_survive_their_header():
 
 
 @pytest.mark.parametrize("digests", [{None: A}, {2: A}, {None: A, 0: B, 10: A}])
-def test_hashes_by_index_travel_as_swifts_dictionary(digests):
-    body = replicate_objects.encode({"abc": join_digest(digests)}, is_erasure_coded=True)
-    assert pickles.loads(body) == {"abc": digests}
-    assert split_digest(replicate_objects.decode(body, is_erasure_coded=True)["abc"]) == digests
+def test_hashes_by_index_survive_their_response(digests):
+    body = replicate_objects.encode({"abc": join_digest(digests)})
+    assert split_digest(replicate_objects.decode(body)["abc"]) == digests
 
 
-@pytest.mark.parametrize("digests", [{"0": A}, {0: "a,b"}, {0: None}])
+@pytest.mark.parametrize("digests", [{"0": A}, f"x:{A}", "0:a,b", "0:", ""])
 def test_invalid_hashes_by_index_are_refused(digests):
     with pytest.raises(ValueError):
-        replicate_objects.decode(pickles.dumps({"abc": digests}), is_erasure_coded=True)
+        replicate_objects.decode(replicate_objects.encode({"abc": digests}))
 
 
 def test_an_offer_has_its_commit_state_and_index():

@@ -1,9 +1,9 @@
-"""wire/object_put.py: an object server parses what a proxy sends. tests/unit/object/test_put.py has broken bodies."""
+"""wire/object_put.py: an object server parses what a proxy sends. tests/unit/object/test_stage.py has broken bodies."""
 
 import pytest
 
 from objstore.core.errors import BadRequest
-from objstore.wire.object_put import FramedBody, Framing, UploadCapabilities, framing_of, mime_epilogue, mime_preamble
+from objstore.wire.object_put import FramedBody, Framing, framing_of, mime_epilogue, mime_preamble
 from tests.support.object_server import FakeBody
 
 BOUNDARY = "b" * 64
@@ -14,25 +14,14 @@ def lookup(lines):
     return {name.lower(): value for name, value in lines}.get
 
 
-@pytest.mark.parametrize("framing", [Framing(BOUNDARY, None), Framing(BOUNDARY, 0, False), Framing("b", 5, True, True)])
+@pytest.mark.parametrize("framing", [Framing(BOUNDARY, None), Framing(BOUNDARY, 0), Framing("b", 5)])
 def test_the_head_is_read_as_it_was_sent(framing):
     assert framing_of(lookup(framing.headers())) == framing
 
 
-def test_a_body_without_footers_is_not_announced():
-    assert framing_of({"content-length": "5"}.get) is None
-
-
 def test_footers_need_a_boundary():
     with pytest.raises(BadRequest, match="Boundary"):
-        framing_of({"x-backend-obj-metadata-footer": "yes"}.get)
-
-
-@pytest.mark.parametrize(
-    "offers", [UploadCapabilities(), UploadCapabilities(footers=True), UploadCapabilities(True, True, True, True)]
-)
-def test_offers_are_read_as_they_were_made(offers):
-    assert UploadCapabilities.of({name.lower(): value for name, value in offers.headers()}) == offers
+        framing_of({"transfer-encoding": "chunked"}.get)
 
 
 @pytest.mark.parametrize("piece", [1, 7, 1 << 20])

@@ -196,7 +196,7 @@ class ObjectTransfers:
     def _uses_rsync(self, node: ReplicaLocation, partition: StoredPartition) -> bool:
         if self.rsync is None or partition.rsync_directory is None or node.replication_address in self._without_rsync:
             return False
-        return may_use_rsync(self.rsync.traffic, node.replication_address[0])
+        return may_use_rsync(self.rsync.traffic)
 
     def _partition(self, device: str, subject: SsyncPartition) -> StoredPartition:
         return self.engines[subject.policy_index].partition(device, subject.policy_index, subject.partition)

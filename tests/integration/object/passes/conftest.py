@@ -3,14 +3,14 @@
 import pytest
 
 from tests.support.replication import Copies
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 from tests.unit.object.passes.conftest import clock, engine  # noqa: F401
 
 
 @pytest.fixture
 def nodes(tmp_path):
     """Storage servers for one test, which may do to them what it likes."""
-    with StorageNodes(tmp_path, engine=FILES, consistency="available") as running:
+    with StorageNodes(tmp_path, consistency="available") as running:
         yield running
 
 

@@ -14,7 +14,6 @@ from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING, PassReport
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import Response
-from objstore.object.app import app_factory as object_factory
 from objstore.object.passes.expire.batch import BatchExpirer
 from objstore.object.passes.expire.daemon import ObjectExpirer
 from objstore.object.passes.expire.settings import ObjectExpirerSettings
@@ -354,20 +353,6 @@ def test_many_entries_are_removed_in_few_requests(expiry):
     assert queue_requests == ["UPDATE"] * 3
 
 
-def knowing_no_batch(nodes, node):
-    """An object server as of Swift."""
-    conf = {"devices": str(nodes.device_root(node)), "mount_check": "no", "fallocate_reserve": "0"}
-    app = object_factory({"swift_dir": str(nodes.directory)}, **conf)
-
-    def answering(environ, start_response):
-        nodes.seen.append(("object", node, environ["REQUEST_METHOD"], environ["PATH_INFO"], dict(environ)))
-        if environ["REQUEST_METHOD"] == "BATCH":
-            return Response(405)(environ, start_response)
-        return app(environ, start_response)
-
-    return answering
-
-
 class TestManyOfOneContainer:
     """They go together, past the proxy, where everything is as it should be."""
 
@@ -409,18 +394,6 @@ class TestManyOfOneContainer:
         assert many.run() == {"success": self.COUNT}
         asked = [(node, method) for kind, node, method, _, _ in many.nodes.seen if kind == "object"]
         assert set(asked) <= {(node, "BATCH") for node in range(4)} and len(asked) <= 8
-
-    @pytest.mark.long
-    def test_servers_of_swift_are_asked_one_by_one_and_each_delete_has_its_condition(self, many):
-        for node in range(many.nodes.node_count):
-            many.nodes.replace(node, "object", knowing_no_batch(many.nodes, node))
-        many.nodes.seen.clear()
-        assert many.run() == {"success": self.COUNT}
-        moment = Timestamp.from_seconds(many.at).normal
-        deletes = many.nodes.asked("object", "DELETE")
-        assert len(deletes) == 3 * self.COUNT
-        assert {environ["HTTP_X_IF_DELETE_AT"] for environ in deletes} == {moment}
-        assert {environ["HTTP_X_TIMESTAMP"] for environ in deletes} == {moment}
 
     @pytest.mark.long
     def test_objects_of_several_containers_and_policies_go_together(self, many):
@@ -641,7 +614,7 @@ class TestContainerDeleter:
 
 
 def test_the_deletes_of_a_packed_policy_are_records_of_write_batches(tmp_path, monkeypatch):
-    with StorageNodes(tmp_path, nodes=3, engine="egg:objstore#packed") as nodes:
+    with StorageNodes(tmp_path, nodes=3) as nodes:
         expiry, calls, statuses, send = Expiry(nodes), direct_client(KEYED), [], RecordDeletes.send
         monkeypatch.setattr(RecordDeletes, "send", lambda *call: statuses.extend(found := send(*call)) or found)
         paths = expiry.paths_of_one_queue(5)

@@ -28,17 +28,12 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.drive_power import DrivePower
 from objstore.wire.part_power import power_headers
 from tests.support.growing import advance_ring, strays
-from tests.support.packed import lower_threshold
+from tests.support.packed import lower_threshold, write_only_files
 from tests.support.reconstruction import CodedDrives, daemon_context
 from tests.support.replication import Copies, run_pass
-from tests.support.storage_nodes import FILES, PACKED, PART_POWER, StorageNodes, eventually
+from tests.support.storage_nodes import PART_POWER, StorageNodes, eventually
 
-KINDS = {
-    "files": {"engine": FILES},
-    "packed": {"engine": PACKED},
-    "coded files": {"engine": FILES, "scheme": ErasureScheme(2, 1)},
-    "coded": {"engine": PACKED, "scheme": ErasureScheme(2, 1)},
-}
+KINDS = {"files": None, "packed": None, "coded files": ErasureScheme(2, 1), "coded": ErasureScheme(2, 1)}
 LARGE = b"L" * 140_000
 
 
@@ -114,7 +109,9 @@ def start(tmp_path, monkeypatch):
     monkeypatch.setattr(ReloadingRing.__init__, "__defaults__", (0.0, *ReloadingRing.__init__.__defaults__[1:]))
 
     def started(kind, count=10):
-        growing = Growing(stack.enter_context(StorageNodes(tmp_path, **KINDS[kind])))
+        if "files" in kind:
+            write_only_files(monkeypatch)
+        growing = Growing(stack.enter_context(StorageNodes(tmp_path, scheme=KINDS[kind])))
         stack.callback(growing.close)
         for number in range(count):
             growing.write(f"o{number}", number)

@@ -21,6 +21,7 @@ from objstore.wire.fragments import Fragment
 from objstore.wire.object_read import WRITTEN
 from objstore.wire.replication import fragments
 from tests.support.clock import SimClock
+from tests.support.packed import write_only_files
 from tests.support.reconstruction import NEW, OLD, CodedDrives
 from tests.support.storage_nodes import StorageNodes
 
@@ -28,15 +29,16 @@ SCHEME = ErasureScheme(2, 2, segment_size=65536)
 NAME = "/AUTH_r/c/o"
 NAMES = [f"/AUTH_r/c/{number}" for number in range(24)]
 SMALL, LARGE = b"a small object", random.Random(1).randbytes(300_000)
-ENGINES = {"files": "", "packed": "egg:objstore#packed"}
 
 pytestmark = [pytest.mark.sampled, pytest.mark.usefixtures("low_threshold")]
 
 
-@pytest.fixture(params=ENGINES)
+@pytest.fixture(params=["files", "packed"])
 def drives(request, tmp_path, monkeypatch):
     monkeypatch.setattr(backfill, "RING_KNOWN_S", 0.0)
-    with StorageNodes(tmp_path, nodes=5, scheme=SCHEME, engine=ENGINES[request.param]) as nodes:
+    if request.param == "files":
+        write_only_files(monkeypatch)
+    with StorageNodes(tmp_path, nodes=5, scheme=SCHEME) as nodes:
         with closing(CodedDrives(nodes)) as found:
             yield found
 

@@ -15,7 +15,7 @@ from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk import change_tokens
 from objstore.wire.replication import summaries
-from objstore.wire.replication.change_tokens import CHANGE_TOKEN, CONTENT_TYPE
+from objstore.wire.replication.change_tokens import CONTENT_TYPE
 from tests.support.clock import SimClock
 from tests.support.replication import RECENT, make_replicator, run_pass
 
@@ -119,27 +119,6 @@ def test_what_vanished_from_a_disk_is_back_after_one_pass_of_every_node(copies, 
     for node in (loser, *others):
         run_pass(replicators[node])
     assert copies.names(loser, NAME) == [f"{RECENT:.5f}.data"]
-
-
-@pytest.mark.long
-def test_a_server_that_knows_no_stamps_is_asked_about_every_partition(nodes, copies, replicators):
-    """Swift's, or an older one of ours that came back: both take the question for one about a partition."""
-    old = copies.primaries(NAME)[0]
-    app = nodes._services[old, "object"].server.app
-
-    def without_stamps(environ, start_response):
-        environ.pop(f"HTTP_{CHANGE_TOKEN.upper().replace('-', '_')}", None)
-        environ.pop("CONTENT_TYPE", None)
-        return app(environ, start_response)
-
-    nodes.replace(old, "object", without_stamps)
-    asker = copies.primaries(NAME)[1]
-    shared = sum({old, asker} <= set(copies.primaries_of(partition)) for partition in range(16))
-    for _ in range(2):
-        nodes.seen.clear()
-        run_pass(replicators[asker])
-        asked = [environ for kind, node, _, _, environ in nodes.seen if node == old and "CONTENT_TYPE" not in environ]
-        assert len(asked) >= shared
 
 
 class OneIsAway:

@@ -1,22 +1,16 @@
 """Replication peers that misbehave, disconnect or have the wrong identity must not harm local data."""
 
-import os
-import pickle
-
 import pytest
 
-from objstore.core import pickles
+from objstore.core.http.headers import environ_key
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.peers.failure import NodeFailure
+from objstore.wire.replication import records
+from objstore.wire.replication.replicate_objects import encode
 from tests.support.clock import SimClock
 from tests.support.replication import make_replicator, run_pass
 
 NAME = "/AUTH_r/c/o"
-
-
-class Code:
-    def __reduce__(self):
-        return os.mkdir, ("/tmp/objstore-must-not-exist",)
 
 
 def answering(replicate=None, ssync=None):
@@ -24,14 +18,14 @@ def answering(replicate=None, ssync=None):
 
     def app(environ, start_response):
         if environ["REQUEST_METHOD"] == "REPLICATE":
-            body = pickles.dumps({}) if replicate is None else replicate
+            body = b"{}" if replicate is None else replicate
             start_response("200 OK", [("Content-Length", str(len(body)))])
             return [body]
         start_response("200 OK", [])
-        return conversation(environ["wsgi.input"])
+        return conversation(environ["wsgi.input"], environ_key(records.HEADER) in environ)
 
-    def conversation(body):
-        yield b"\r\n"
+    def conversation(body, has_records):
+        yield b"\r\n" + b":READY:\r\n" * has_records
         line = body.readline()
         offered = []
         while line and line != b":MISSING_CHECK: END\r\n":
@@ -43,16 +37,16 @@ def answering(replicate=None, ssync=None):
 
 
 HASHES = {
-    "code": pickle.dumps(Code(), 2),
-    "no pickle": b"<html>hello</html>",
-    "a list": pickles.dumps(["abc"]),
-    "none": pickles.dumps(None),
-    "cut short": pickles.dumps({"abc": "0" * 32})[:-5],
-    "a path as suffix": pickles.dumps({"../": "0" * 32}),
-    "a number as suffix": pickles.dumps({1: "0" * 32}),
-    "a short digest": pickles.dumps({"abc": "0"}),
-    "a mapping as digest": pickles.dumps({"abc": {0: "0" * 32}}),
-    "oversized": pickles.dumps({"abc": "0" * 32, "pad": "x" * (2 << 20)}),
+    "deeply nested": b"[" * 200_000,
+    "no JSON": b"<html>hello</html>",
+    "a list": encode(["abc"]),
+    "none": encode(None),
+    "cut short": encode({"abc": "0" * 32})[:-5],
+    "a path as suffix": encode({"../": "0" * 32}),
+    "a number as suffix": encode({1: "0" * 32}),
+    "a short digest": encode({"abc": "0"}),
+    "a mapping as digest": encode({"abc": {0: "0" * 32}}),
+    "oversized": encode({"abc": "0" * 32, "pad": "x" * (2 << 20)}),
 }
 
 
@@ -65,7 +59,6 @@ def test_invalid_suffix_hashes_are_refused_and_other_peers_still_repaired(nodes,
     counts = run_pass(make_replicator(nodes, first))
     assert counts["failures"] == 1
     assert copies.read(first, NAME) is not None and copies.read(honest, NAME) is not None
-    assert not os.path.exists("/tmp/objstore-must-not-exist")
 
 
 def wants(*lines):
@@ -81,13 +74,13 @@ CONVERSATIONS = {
     "wants what was not offered": wants(b"0" * 32 + b" dm"),
     "wants it twice": wants_twice,
     "wants a path": wants(b"../../../etc/passwd dm"),
-    "two empty lines": wants(b"", b""),
+    "an empty line": wants(b""),
     "another beginning": b"hello\r\n",
     "a line without end": b"x" * 200_000,
     "an error": b":ERROR: 500 'no'\n",
     "goes away": b"",
     "goes away in the middle": b":MISSING_CHECK: START\r\n",
-    "says that nothing is wanted, then goes away": wants(b""),
+    "says that nothing is wanted, then goes away": wants(),
 }
 
 
@@ -101,7 +94,7 @@ def test_a_conversation_that_is_none_fails_and_a_handoff_keeps_its_copy(nodes, c
     if "nothing is wanted" not in str(answer):
         assert counts["failures"] >= 1
     assert all(copies.read(node, NAME) is not None for node in honest)
-    assert copies.read(handoff, NAME) is not None or answer == wants(b"")
+    assert copies.read(handoff, NAME) is not None or answer == wants()
 
 
 def out_of_order(environ, start_response):

@@ -6,7 +6,6 @@ from hashlib import md5
 
 import pytest
 
-from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
 from objstore.object.consistency import aborted_writes, write_notes
 from objstore.object.handlers.ssync_records import RecordReceiver
@@ -15,54 +14,26 @@ from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.object_access.order import Committing
 from objstore.replication.objects import bulk_push
 from objstore.replication.objects.rsync import RsyncPush, RsyncResult
-from objstore.ring.part_powers import part_powers
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk import change_tokens
-from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.packed.log import Transaction
 from objstore.wire.consistency import backfill
 from objstore.wire.consistency.promise import WritePropagation
 from objstore.wire.replication import records, summaries
 from objstore.wire.replication.change_tokens import CONTENT_TYPE as TOKENS
+from tests.support.objects import copy_files
 from tests.support.packed import LARGE
 from tests.support.replication import RECENT, Copies, make_replicator, run_pass
 from tests.support.storage_nodes import StorageNodes
 
-PACKED, UNPACKING, FILES = "egg:objstore#packed", "egg:objstore#unpacking", "egg:swift#replication.fs"
 NAME = "/AUTH_r/c/o"
 NAMES = [f"/AUTH_r/c/{number}" for number in range(60)]
 
 
 class PackedCopies(Copies):
-    """Direct access to drives whose nodes may use different engines."""
-
-    def __init__(self, nodes):
-        super().__init__(nodes)
-        self._modules = dict.fromkeys(range(4), PACKED)
-        self._engines = {}
-
-    def switch(self, node, module):
-        """Restarts a node with another engine, which the replicators created until the next call use too."""
-        self._configure(module)
-        self._modules[node] = module
-        self._engines.pop(node, None)
-        self.nodes.stop(node)
-        self.nodes.start(node)
-
-    def engine(self, node):
-        if node not in self._engines:
-            cluster = self._configure(self._modules[node])
-            powers = part_powers(cluster.swift_dir, cluster.policies)
-            devices = Devices(self.nodes.device_root(node), False)
-            context = EngineContext(devices, cluster.secrets, SystemClock(), Fs(), part_power=powers)
-            self._engines[node] = engines_for(cluster.policies, context)[0]
-        return self._engines[node]
-
     def replicator(self, node, **options):
-        self._configure(self._modules[node])
         return make_replicator(self.nodes, node, **options)
 
     def live(self, node, name):
@@ -71,17 +42,11 @@ class PackedCopies(Copies):
     def on(self, node):
         return [name for name in NAMES if node in self.primaries(name)]
 
-    def _configure(self, module):
-        path = self.nodes.directory / "swift.conf"
-        text = path.read_text()
-        path.write_text(text.replace(next(each for each in (PACKED, UNPACKING, FILES) if each in text), module))
-        return load_cluster(self.nodes.directory)
-
 
 @pytest.fixture
 def nodes(tmp_path, monkeypatch):
     monkeypatch.setattr(change_tokens, "STABLE_AFTER_S", 0.0)
-    with StorageNodes(tmp_path, engine=PACKED) as running:
+    with StorageNodes(tmp_path) as running:
         yield running
 
 
@@ -145,23 +110,17 @@ def test_many_partitions_reach_each_peer_in_one_session_and_one_sync(nodes, copi
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize(
-    "sender, receiver",
-    [(PACKED, PACKED), (PACKED, FILES), (FILES, PACKED), (PACKED, UNPACKING), (UNPACKING, PACKED)],
-)
-def test_nodes_converge_whatever_their_engines_and_then_only_check_tokens(nodes, copies, sender, receiver):
+@pytest.mark.parametrize("writes_files", [False, True], ids=["records", "files"])
+def test_nodes_converge_whatever_the_form_of_the_objects_and_then_only_check_tokens(nodes, copies, writes_files):
     names = [*copies.on(0)[:16], *(name for name in ("/AUTH_r/c/grüße/ 1", "/AUTH_r/c/ü%41", "/AUTH_r/ü/\x1f"))]
     names = [name for name in names if 0 in copies.primaries(name)]
-    if sender == FILES:
-        copies.switch(0, FILES)
+    copies.writes_files = writes_files
     vary(copies, 0, names)
-    copies.switch(0, sender)
-    copies.switch(1, receiver)
     replicator = copies.replicator(0)
     clean_pass(replicator)
     for name in names:
         assert all(state(copies, node, name) == state(copies, 0, name) for node in copies.primaries(name)), name
-    assert (nodes.device_root(1) / "sd1" / "objects" / "packed").exists() == (receiver == PACKED)
+    assert (nodes.device_root(1) / "sd1" / "objects" / "packed").exists()
     for _ in range(2):
         clean_pass(replicator)
     nodes.seen.clear()
@@ -169,32 +128,37 @@ def test_nodes_converge_whatever_their_engines_and_then_only_check_tokens(nodes,
     assert kinds(nodes) == {TOKENS} and not nodes.asked("object", "SSYNC")
 
 
+@pytest.mark.sampled
+@pytest.mark.parametrize("in_files", ["*", "*.data", "*.meta"])
+@pytest.mark.parametrize("is_handoff", [True, False], ids=["handoff", "primary"])
+def test_objects_that_a_conversion_has_left_in_both_forms_are_replicated(nodes, copies, is_handoff, in_files):
+    names = [name for name in NAMES if (0 in copies.primaries(name)) != is_handoff][:8]
+    copies.writes_files = True
+    vary(copies, 0, names)
+    before = {name: state(copies, 0, name) for name in names}
+    for number, name in enumerate(names):
+        copies.directory(0, name).rename(nodes.directory / f"files-{number}")
+    copies.writes_files = False
+    vary(copies, 0, names)
+    for number, name in enumerate(names):
+        copy_files(nodes.directory / f"files-{number}", copies.directory(0, name), in_files)
+    assert {name: state(copies, 0, name) for name in names} == before
+    clean_pass(copies.replicator(0))
+    for name in names:
+        assert all(state(copies, node, name) == before[name] for node in copies.primaries(name)), name
+        assert state(copies, 0, name) == (((), None) if is_handoff else before[name])
+
+
 @pytest.mark.long
 def test_a_file_that_the_other_replicas_have_packed_is_packed_too(nodes, copies):
     first, body = copies.primaries(NAME)[0], b"x" * 200_000
-    copies.switch(first, FILES)
+    copies.writes_files = True
     copies.put(first, NAME, body)
-    copies.switch(first, PACKED)
     replicator = copies.replicator(first)
     for _ in range(2):
         clean_pass(replicator)
     assert not list(nodes.directory.rglob("*.data"))
     assert [copies.read(node, NAME)[0] for node in copies.primaries(NAME)] == [body] * 3
-
-
-def test_a_server_without_extensions_gets_suffix_hashes_and_subrequests(nodes, copies):
-    app = nodes.server(1, "object").app
-
-    def plain(environ, start_response):
-        for key in [key for key in environ if key == "CONTENT_TYPE" or "OBJSTORE" in key]:
-            del environ[key]
-        return app(environ, start_response)
-
-    nodes.replace(1, "object", plain)
-    names = [name for name in copies.on(0) if name in copies.on(1)][:8]
-    vary(copies, 0, names)
-    clean_pass(copies.replicator(0))
-    assert all(state(copies, 1, name) == state(copies, 0, name) for name in names)
 
 
 @pytest.mark.long
@@ -465,11 +429,10 @@ def test_files_go_by_rsync_and_packed_objects_beside_them_as_records(nodes, copi
 
 @pytest.mark.long
 @pytest.mark.parametrize("body", [b"small", LARGE], ids=["small", "large"])
-@pytest.mark.parametrize("module", [PACKED, FILES])
-def test_a_tombstone_replaces_a_body_with_the_same_timestamp(copies, module, body):
+@pytest.mark.parametrize("writes_files", [False, True], ids=["records", "files"])
+def test_a_tombstone_replaces_a_body_with_the_same_timestamp(copies, writes_files, body):
     *holders, deleter = copies.primaries(NAME)
-    for node in copies.primaries(NAME):
-        copies.switch(node, module)
+    copies.writes_files = writes_files
     for node in holders:
         copies.put(node, NAME, body)
     copies.delete(deleter, NAME, RECENT)

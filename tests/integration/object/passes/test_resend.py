@@ -25,9 +25,10 @@ from objstore.wire.container_change import ABANDONED_S
 from objstore.wire.entries import KEYED
 from objstore.wire.request import RESERVED_TOO
 from tests.support.damaged_nodes import damage_database
+from tests.support.packed import write_only_files
 from tests.support.reconstruction import CodedDrives, daemon_context
 from tests.support.sharder import ShardWorld
-from tests.support.storage_nodes import FILES, PACKED, StorageNodes, eventually
+from tests.support.storage_nodes import StorageNodes, eventually
 
 CONTAINER = "/v1/AUTH_a/c"
 DAY_S = 86_400
@@ -83,13 +84,15 @@ class World:
 
 
 @pytest.fixture
-def world(request, tmp_path):
-    with StorageNodes(tmp_path, engine=getattr(request, "param", PACKED)) as nodes:
+def world(request, tmp_path, monkeypatch):
+    if getattr(request, "param", None) == "files":
+        write_only_files(monkeypatch)
+    with StorageNodes(tmp_path) as nodes:
         yield World(nodes)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("world", [PACKED, FILES], ids=["packed", "files"], indirect=True)
+@pytest.mark.parametrize("world", ["packed", "files"], indirect=True)
 def test_changes_whose_rows_were_lost_are_listed_within_a_day(world):
     for name in ("deleted", "replaced", "unchanged"):
         assert world.proxy.put(f"{CONTAINER}/{name}", body=b"a").status == 201

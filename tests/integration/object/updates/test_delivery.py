@@ -7,7 +7,7 @@ import pytest
 
 from objstore.core.timestamp import Timestamp
 from objstore.http.client.errors import ConnectFailed, ConnectTimedOut, PeerBroken, PeerTimedOut
-from objstore.object.updates.delivery import RETRY_UPDATE_S, ContainerReplica, HttpPeers, RowDelivery
+from objstore.object.updates.delivery import ContainerReplica, HttpPeers, RowDelivery
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime.green import Future, sleep, spawn
 from objstore.wire.container_update import ContainerUpdate
@@ -94,21 +94,6 @@ def test_a_caller_can_keep_rows_out_of_batches(clock):
     peer = ScriptedPeer()
     assert deliver_all(delivery_to(peer, clock, 1.0), [row(1), row(2), row(3)], peer, alone=True) == [True] * 3
     assert [call[0] for call in peer.calls] == ["PUT"] * 3
-
-
-def test_a_peer_that_does_not_know_update_gets_puts_and_is_asked_again_later(clock):
-    peer = ScriptedPeer(201, 405)
-    delivery = delivery_to(peer, clock, 1.0)
-    assert deliver_all(delivery, [row(1), row(2), row(3)], peer) == [True] * 3
-    assert [call[0] for call in peer.calls] == ["PUT", "UPDATE", "PUT", "PUT"]
-    peer.calls.clear()
-    assert deliver_all(delivery, [row(4), row(5), row(6)], ScriptedPeer()) == [True] * 3
-    assert {call[0] for call in peer.calls} == {"PUT"}
-    clock.advance(RETRY_UPDATE_S + 1)
-    peer.calls.clear()
-    peer.gate = Future()
-    assert deliver_all(delivery, [row(7), row(8), row(9)], peer) == [True] * 3
-    assert [call[0] for call in peer.calls] == ["PUT", "UPDATE"]
 
 
 def test_every_row_of_a_refused_batch_gets_its_own_verdict(clock):

@@ -16,7 +16,7 @@ from objstore.storage.packed.compaction import MERGE_AFTER_S
 from objstore.storage.packed.index import Index
 from objstore.storage.promises import HELD_S
 from tests.support.objects import ts
-from tests.support.packed import LARGE, NOW, address, body_of, convert, shrink_limits, store
+from tests.support.packed import LARGE, NOW, address, body_of, pack_files, shrink_limits, store
 from tests.support.recording_fs import RecordingFs
 
 
@@ -94,14 +94,14 @@ def test_waiting_writes_share_the_next_sync(start):
 
 
 @pytest.mark.long
-def test_readers_never_miss_an_acknowledged_write_during_compaction_and_conversion(start, clock, monkeypatch):
+def test_readers_never_miss_an_acknowledged_write_during_compaction_and_packing(start, clock, monkeypatch):
     shrink_limits(monkeypatch)
     acknowledged, is_done = dict.fromkeys(range(4), 0), threading.Event()
-    writing, reading = start(), start()
+    writing, reading = (start(), start(writes_files=True)), start()
 
     def write(name, versions):
         for version in versions:
-            store(writing, name, b"%06d" % version + (LARGE if version % 5 == 4 else b""), NOW + version)
+            store(writing[version % 2], name, b"%06d" % version + (LARGE if version % 5 == 4 else b""), NOW + version)
             acknowledged[name] = version
 
     def read():
@@ -110,12 +110,11 @@ def test_readers_never_miss_an_acknowledged_write_during_compaction_and_conversi
                 assert int(body_of(reading, name)[:6]) >= version
 
     def reorganize():
-        engines = start(), start(is_packing=False)
+        engine = start()
         while not is_done.is_set():
             clock.advance(MERGE_AFTER_S)
-            engines[0].maintain("sda", 0)
-            for engine in engines:
-                convert(engine)
+            engine.maintain("sda", 0)
+            pack_files(engine)
 
     for name in acknowledged:
         write(name, [0])
@@ -155,33 +154,18 @@ def test_a_read_finds_an_object_that_changes_its_form_at_every_step_of_the_looku
         assert stored.body.pread(stored.size, 0) == (LARGE if count % 2 else b"small")
 
 
-def test_a_write_that_is_unpacked_before_it_has_removed_the_older_file_survives(start, monkeypatch):
-    packing, unpacking = start(), start(is_packing=False)
-    store(packing, 0, LARGE)
-    drive = packing.drive("sda", 0)
-    remove_files = drive.remove_files
-
-    def remove_late(*arguments):
-        assert convert(unpacking) == 1
-        remove_files(*arguments)
-
-    monkeypatch.setattr(drive, "remove_files", remove_late)
-    store(packing, 0, b"small", NOW + 1)
-    assert body_of(packing, 0) == b"small"
-
-
-def test_a_file_that_is_packed_and_unpacked_during_a_read_is_not_taken_for_damage(start):
-    packing, unpacking, attempts = start(), start(is_packing=False), iter([True, False])
-    store(packing, 0, b"body")
-    convert(unpacking)
+def test_a_file_that_is_packed_and_arrives_again_during_a_read_is_not_taken_for_damage(start):
+    packing, with_files, attempts = start(), start(writes_files=True), iter([True, False])
+    store(with_files, 0, b"body")
 
     def read(parts):
-        if next(attempts):
-            convert(packing)
+        if not next(attempts):
+            return parts.metadata(parts.names[0])[0]
+        pack_files(packing)
         try:
             return parts.metadata(parts.names[0])[0]
         finally:
-            convert(unpacking)
+            store(with_files, 0, b"body")
 
     assert objects.consistently(lambda: packing.drive("sda", 0).look(address(0)), read) == address(0).name
 

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from objstore.core.entries import entry_name
-from objstore.core.errors import DeviceUnavailable
 from objstore.storage import inspection
 from objstore.storage.engine import Absent
 from objstore.storage.files.engine import DiskEngine
@@ -16,8 +15,8 @@ from objstore.storage.packed.local_reader import PackedReader
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.packed.tail import LogTail
 from tests.support.drive_objects import DriveObjects
-from tests.support.objects import directory_of, make_address, make_disk_engine, make_packed_engine, put, ts
-from tests.support.packed import LARGE, NOW, address, body_of, convert, log_directory, maintain, remove_index, store
+from tests.support.objects import copy_files, directory_of, make_address, make_disk_engine, make_packed_engine, put, ts
+from tests.support.packed import LARGE, NOW, address, body_of, log_directory, pack_files, remove_index, store
 
 
 def files(root):
@@ -94,33 +93,33 @@ def test_a_file_that_rsync_brings_competes_with_the_record(engine, tmp_path, clo
     assert packed_count(tmp_path) + len(files(tmp_path)) == 1
 
 
-def test_a_drive_is_converted_to_the_packed_form_and_back(start, tmp_path, clock):
+def test_small_files_are_read_in_place_and_can_be_packed(start, tmp_path, clock):
     plain = make_disk_engine(tmp_path, clock)
     fill(plain)
-    before, names = contents(plain), files(tmp_path)
-    packing = start()
+    before, packing = contents(plain), start()
     assert contents(packing) == before
-    assert (convert(packing), convert(packing), len(files(tmp_path))) == (3, 0, 2)
+    assert (pack_files(packing), pack_files(packing), len(files(tmp_path))) == (3, 0, 2)
     assert contents(packing) == before
-    with pytest.raises(DeviceUnavailable, match="egg:objstore#packed"):
-        plain.open(address("small"))
-    unpacking = start(is_packing=False)
-    assert (convert(unpacking), packed_count(tmp_path), files(tmp_path)) == (3, 0, names)
-    maintain(unpacking)
-    assert not log_directory(tmp_path).exists()
-    assert contents(plain) == before
+
+
+@pytest.mark.parametrize("in_files", ["*", "*.data", "*.meta"])
+def test_an_object_that_a_conversion_has_left_in_both_forms_is_whole(engine, tmp_path, clock, in_files):
+    peer = make_disk_engine(tmp_path / "peer", clock)
+    for each in (engine, peer):
+        fill(each)
+    for name in ("small", "posted", "deleted"):
+        copy_files(directory_of(tmp_path / "peer", address(name)), directory_of(tmp_path, address(name)), in_files)
+    assert contents(engine) == contents(peer)
+    for each in (engine, peer):
+        each.post(address("posted"), ts(NOW + 3), {"x-object-meta-b": "3"}, None)
+        store(each, "small", b"replaced", NOW + 3)
+    assert contents(engine) == contents(peer)
 
 
 def test_a_corrupt_file_is_not_packed(start, tmp_path, clock):
     store(make_disk_engine(tmp_path, clock), "o", b"good")
     next(directory_of(tmp_path, address("o")).iterdir()).write_bytes(b"evil")
-    assert (convert(start()), packed_count(tmp_path)) == (0, 0)
-
-
-def test_the_log_stays_while_it_has_a_record(engine, start, tmp_path):
-    store(engine, "o", b"body")
-    maintain(start(is_packing=False))
-    assert body_of(start(), "o") == b"body"
+    assert (pack_files(start()), packed_count(tmp_path)) == (0, 0)
 
 
 def test_digests_depend_on_the_objects_but_not_on_their_history(engine, start, tmp_path, clock):
@@ -144,19 +143,19 @@ def test_a_digest_hashes_the_files_once_while_the_records_do_not_change(engine, 
 
 
 def test_a_digest_does_not_overlook_an_object_that_leaves_the_log(engine, start, tmp_path, clock, monkeypatch):
-    lacking, unpacking = make_packed_engine(tmp_path / "other", clock), start(is_packing=False)
+    lacking = make_packed_engine(tmp_path / "other", clock)
     for each in (engine, lacking):
         store(each, "large", LARGE)
     store(engine, "small", b"small")
     without_it, hashes = next(lacking.packed("sda", 0).digests([0])), DiskEngine.hashes
 
-    def hash_and_unpack(*args, **options):
+    def hash_and_replace(*args, **options):
         monkeypatch.undo()
         found = hashes(*args, **options)
-        assert convert(unpacking) == 1
+        store(start(), "small", LARGE, NOW + 1)
         return found
 
-    monkeypatch.setattr(DiskEngine, "hashes", hash_and_unpack)
+    monkeypatch.setattr(DiskEngine, "hashes", hash_and_replace)
     assert next(engine.packed("sda", 0).digests([0])) != without_it
 
 

@@ -17,9 +17,9 @@ from tests.support.packed import (
     NOW,
     address,
     body_of,
-    convert,
     is_stale,
     maintain,
+    pack_files,
     remove_index,
     shrink_limits,
     store,
@@ -153,11 +153,10 @@ def test_deleted_bodies_and_their_volumes_disappear(start, tmp_path, clock, monk
     assert sum(volume.stat().st_size for volume in volumes(tmp_path)) < BLOCK
 
 
-def test_large_records_keep_their_tables_through_both_conversions(engine, start, tmp_path, reads):
+def test_large_records_get_their_tables_when_their_files_are_packed(engine, start, tmp_path, reads):
     for name in range(4):
-        store(engine, name, BODY)
-    assert (convert(start(is_packing=False)), len(list(tmp_path.rglob("*.data")))) == (4, 4)
-    assert (convert(engine), list(tmp_path.rglob("*.data"))) == (4, [])
+        store(start(writes_files=True), name, BODY)
+    assert (pack_files(engine), list(tmp_path.rglob("*.data"))) == (4, [])
     stored = engine.open(address(3))
     reads.clear()
     assert (stored.body.pread(10, 0), sum(reads)) == (BODY[:10], BLOCK)

@@ -11,7 +11,6 @@ from objstore.runtime.disk.fs import Fs
 from tests.support.packed import (
     NOW,
     body_of,
-    convert,
     is_stale,
     log_directory,
     maintain,
@@ -91,12 +90,11 @@ def test_the_first_call_after_a_loss_fails_and_leaves_the_drive_stale(
     ],
     ids=["store", "partitions", "hashes", "tokens"],
 )
-@pytest.mark.parametrize("is_packing", [True, False], ids=["packing", "unpacking"])
-def test_every_kind_of_call_notices_a_removed_log(engine, start, tmp_path, call, is_packing):
+def test_every_kind_of_call_notices_a_removed_log(engine, start, tmp_path, call):
     store(engine, "o", b"body")
     remove_log(tmp_path)
     with pytest.raises(DeviceUnavailable):
-        call(start(is_packing=is_packing))
+        call(start())
     assert is_stale(tmp_path)
 
 
@@ -123,11 +121,3 @@ def test_a_copy_of_the_whole_drive_is_no_loss(engine, start, tmp_path):
     shutil.copytree(tmp_path / "old", tmp_path / "sda")
     store(start(), "other", b"")
     assert (body_of(start(), "o"), is_stale(tmp_path)) == (b"body", False)
-
-
-def test_a_log_that_unpacking_has_removed_is_no_loss(engine, start, tmp_path):
-    store(engine, "o", b"body")
-    unpacking = start(is_packing=False)
-    convert(unpacking)
-    maintain(unpacking)
-    assert (body_of(engine, "o"), log_directory(tmp_path).exists(), is_stale(tmp_path)) == (b"body", False, False)

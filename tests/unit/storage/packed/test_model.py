@@ -10,7 +10,7 @@ from objstore.runtime.checksum import crc32c
 from objstore.storage.engine import Absent
 from objstore.storage.packed.compaction import MERGE_AFTER_S
 from tests.support.objects import make_memory_engine, ts
-from tests.support.packed import LARGE, address, convert, is_stale, maintain, remove_index, shrink_limits, store
+from tests.support.packed import LARGE, address, is_stale, maintain, pack_files, remove_index, shrink_limits, store
 
 NAMES = range(12)
 
@@ -76,9 +76,9 @@ def test_random_histories_match_the_memory_engine(tmp_path, start, clock, monkey
         elif event < 0.25:
             maintain(engine)
         elif event < 0.28:
-            processes = [processes[1], start(is_packing=chance.random() < 0.7)]
+            processes = [processes[1], start(writes_files=chance.random() >= 0.7)]
         elif event < 0.31:
-            convert(engine)
+            pack_files(engine)
         elif event < 0.34:
             remove_index(tmp_path)
             with suppress(DeviceUnavailable):

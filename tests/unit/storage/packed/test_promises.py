@@ -11,7 +11,7 @@ from objstore.storage.packed.compaction import MERGE_AFTER_S
 from objstore.storage.promises import HELD_S, KEPT_S, Promise
 from objstore.wire.consistency.promise import WriteOrder
 from tests.support.objects import ts
-from tests.support.packed import LARGE, NOW, address, body_of, convert, maintain, remove_index, store, volumes
+from tests.support.packed import LARGE, NOW, address, body_of, maintain, remove_index, store, volumes
 from tests.support.recording_fs import RecordingFs
 
 OBJECT = address("o")
@@ -24,6 +24,7 @@ def in_log(engine, at=NOW + 5):
 
 def in_file(engine, at=NOW + 5):
     engine.promise(OBJECT, ts(at), ts(at - 1), ts(at - 1))
+    merge(engine)
 
 
 def write(engine, body=b"new", at=NOW + 5):
@@ -128,16 +129,14 @@ def test_a_batch_that_fulfils_a_file_keeps_the_promise_that_follows(engine, star
     assert start().unresolved_promises(OBJECT) == [(ts(NOW + 6), True)]
 
 
-@pytest.mark.parametrize("is_packing", [True, False], ids=["compaction", "unpacking"])
-def test_an_unresolved_promise_outlives_its_volume(engine, start, clock, tmp_path, is_packing):
+def test_an_unresolved_promise_outlives_its_volume(engine, start, clock, tmp_path):
     in_log(engine)
     (volume,) = volumes(tmp_path)
     merge(engine)
     clock.advance(MERGE_AFTER_S)
-    convert(later := start(is_packing=is_packing))
-    maintain(later)
+    maintain(start())
     assert not volume.exists()
-    assert start(is_packing=is_packing).unresolved_promises(OBJECT) == [(ts(NOW + 5), False)]
+    assert start().unresolved_promises(OBJECT) == [(ts(NOW + 5), False)]
 
 
 def test_a_tail_that_has_only_promises_is_merged_by_age(engine, clock, tmp_path):

@@ -1,14 +1,17 @@
-"""The mark of a log that has had entries."""
+"""The mark that some logs have."""
 
-from objstore.runtime.disk.fs import Fs
-from objstore.storage.packed.volumes import ENTRIES_MARK, MANIFEST, Volume, note_entries, read_manifest, write_manifest
+from zlib import crc32
+
+from objstore.storage.packed.volumes import ENTRIES_MARK, MANIFEST
+from tests.support.packed import body_of, is_stale, log_directory, store
 
 
-def test_every_later_manifest_lists_the_mark_which_is_not_a_volume(tmp_path):
-    fs, first, second = Fs(), Volume.new(1), Volume.new(2)
-    write_manifest(fs, str(tmp_path), [first])
-    assert ENTRIES_MARK not in (tmp_path / MANIFEST).read_text()
-    note_entries(fs, str(tmp_path))
-    assert ENTRIES_MARK in (tmp_path / MANIFEST).read_text() and read_manifest(fs, str(tmp_path)) == {1: first}
-    write_manifest(fs, str(tmp_path), [second])
-    assert ENTRIES_MARK in (tmp_path / MANIFEST).read_text() and read_manifest(fs, str(tmp_path)) == {2: second}
+def test_the_mark_is_not_a_volume(engine, start, tmp_path):
+    store(engine, "o", b"body")
+    (log_directory(tmp_path) / ENTRIES_MARK).touch()
+    manifest = log_directory(tmp_path) / MANIFEST
+    lines = f"{ENTRIES_MARK} 0\n".encode() + manifest.read_bytes().rpartition(b"crc32 ")[0]
+    manifest.write_bytes(lines + b"crc32 %08x\n" % crc32(lines))
+    assert body_of(start(), "o") == b"body"
+    start().drive("sda", 0).log.seal()
+    assert (body_of(start(), "o"), is_stale(tmp_path)) == (b"body", False)
