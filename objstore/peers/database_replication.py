@@ -78,14 +78,12 @@ class SyncResponse:
     point: The last local ROWID that the peer has merged.
     shard_max_row: -1 if there are no shard ranges.
     stamp: The change token of the peer's partition from before the call; UNSTABLE if it provides none.
-    is_ours: Whether the peer is an objstore server.
     """
 
     state: wire.DatabaseState
     point: int
     shard_max_row: int
     stamp: bytes = UNSTABLE
-    is_ours: bool = False
 
 
 class DatabasePeers:
@@ -112,9 +110,8 @@ class DatabasePeers:
         response = self._call(place, ["sync", *arguments], REPLY_BYTES_MAX, more=(change_tokens.WANTED,))
         if isinstance(response, Reply):
             try:
-                is_ours = change_tokens.CHANGE_TOKEN in response.headers
                 found = _replica(response.body, names)
-                return replace(found, stamp=change_tokens.token_in(response.headers), is_ours=is_ours)
+                return replace(found, stamp=change_tokens.token_in(response.headers))
             except (BadRequest, ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
                 return NodeFailure(f"the response to sync is not from a replica of this database: {error!r}")
         return response

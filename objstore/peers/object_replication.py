@@ -40,15 +40,13 @@ class ReplicateCalls:
     client: NodeClient
     part_power: Callable[[int], int | None] = lambda policy_index: None
 
-    def suffix_hashes(
-        self, node: ReplicaLocation, policy_index: int, partition: str, *, is_erasure_coded: bool = False
-    ) -> RemoteHashes | NodeFailure:
+    def suffix_hashes(self, node: ReplicaLocation, policy_index: int, partition: str) -> RemoteHashes | NodeFailure:
         """Returns the peer's suffix hashes of a partition."""
         response = self._request(node, policy_index, replicate_objects.path(partition), change_tokens.WANTED)
         if isinstance(response, NodeFailure):
             return response
         try:
-            hashes = replicate_objects.decode(response.body, is_erasure_coded=is_erasure_coded)
+            hashes = replicate_objects.decode(response.body)
             return RemoteHashes(hashes, change_tokens.token_in(response.headers))
         except ValueError as error:
             return NodeFailure.of_lie(node, str(error))

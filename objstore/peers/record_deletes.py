@@ -1,6 +1,6 @@
 """Sends a daemon's DELETEs of objects as the records of write batches (wire/write_records.py)."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import unquote
 
@@ -25,14 +25,10 @@ class ReplicaDelete(NamedTuple):
 
 
 class RecordDeletes:
-    """The client of a caller that delivers the rows itself, and repeats its work if it fails before that.
+    """The client of a caller that delivers the rows itself, and repeats its work if it fails before that."""
 
-    policies: The indexes of the policies whose writes travel in batches.
-    """
-
-    def __init__(self, client: NodeClient, policies: Collection[int]) -> None:
+    def __init__(self, client: NodeClient) -> None:
         self._client = client
-        self._policies = policies
 
     def send(self, deletes: Sequence[ReplicaDelete]) -> list[int]:
         """Returns the status of each DELETE, or DECLINED if the caller must send it as an HTTP request."""
@@ -46,7 +42,7 @@ class RecordDeletes:
 
     def _submit(self, delete: ReplicaDelete) -> RecordCall | None:
         node, policy_index, path, headers = delete
-        carried = record_headers(headers.items()) if policy_index in self._policies else None
+        carried = record_headers(headers.items())
         if carried is None:
             return None
         channel = self._client.write_channel(node)

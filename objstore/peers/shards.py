@@ -18,7 +18,7 @@ from objstore.peers.node_client import Headers, NodeClient, Reply
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire import container_info, shard_range, sharding
 from objstore.wire.consistency.times import STALE, WANTS_DIGEST
-from objstore.wire.request import DAMAGED, RESERVED_TOO
+from objstore.wire.request import RESERVED_TOO
 from objstore.wire.shard_range import ShardRange
 from objstore.wire.sharding import SHARD, CopyReceipt, CopyStatus, NameSurvey
 
@@ -59,12 +59,6 @@ class ShardPeers:
     calls: NodeClient
     ring: Callable[[], Ring]
     secrets: HashSecrets
-
-    def are_supported(self, path: str) -> bool:
-        """Returns False if the server of one of a container's replicas responds that it does not know these calls."""
-        replies = [each for each in self._call(path, "ping") if isinstance(each, Reply)]
-        failed = [each for each in replies if not each.is_success and DAMAGED not in each.headers]
-        return all(each.status == HTTPStatus.INSUFFICIENT_STORAGE for each in failed)
 
     def table(self, root: str) -> RangeTable | None:
         """Returns the newest generation that a quorum knows, even if the root is deleted. None means no database."""

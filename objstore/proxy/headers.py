@@ -17,7 +17,6 @@ from objstore.runtime.process.current import own_pid
 from objstore.wire.consistency.lease import LEASED
 from objstore.wire.consistency.times import DIGEST, PAGE_DIGEST, PRIMARIES, STALE
 from objstore.wire.entries import KEY_HEAD
-from objstore.wire.stubs import AGENT_MARK, PROXY_AGENT
 from objstore.wire.update_targets import NEVER_OF_CLIENTS
 
 _NEVER_SENT = frozenset({
@@ -107,8 +106,8 @@ def trace_headers(environ: Environ) -> list[tuple[str, str]]:
 
 
 def agent() -> str:
-    """Returns "proxy-server <pid> stubs". The pid is read each time, because workers fork after import."""
-    return f"{PROXY_AGENT} {own_pid()}{AGENT_MARK}"
+    """Returns "proxy-server <pid>". The pid is read each time, because workers fork after import."""
+    return f"proxy-server {own_pid()}"
 
 
 def client_headers(headers: Mapping[str, str]) -> dict[str, str]:

@@ -16,6 +16,7 @@ import socket
 from dataclasses import dataclass, field, replace
 
 from objstore.http.client.errors import ConnectFailed, PeerBroken, PeerTimedOut
+from objstore.http.protocol.framing import LAST_CHUNK
 from objstore.http.protocol.head import ResponseHead
 from objstore.runtime import green
 
@@ -37,7 +38,7 @@ class Says:
     breaks_after: int | None = None
     """The connection breaks after this many body bytes."""
     ends_at_last: bool = False
-    """The connection breaks after the whole body, instead of the final response."""
+    """The connection breaks after the whole body, instead of the response."""
     ends_early: Says | Breaks | None = None
     """Replaces the response and is sent after the first body bytes. The node still accepts the rest of the body."""
 
@@ -187,6 +188,8 @@ class ScriptedConnection:
         if self._line.ends_early is not None and not self.asked.body:
             self._end_early(self._line.ends_early)
         self.asked.body += data
+        if self._line.interim and self.asked.body.endswith(b"\r\n" + LAST_CHUNK):
+            self._end_body()
         return len(data)
 
     def _end_early(self, line):
@@ -199,7 +202,7 @@ class ScriptedConnection:
     def try_send_pieces(self, pieces):
         return self.try_send(b"".join(pieces))
 
-    def mark_request_whole(self):
+    def _end_body(self):
         if self._line.ends_at_last:
             self._due(0.0, PeerBroken("closed"))
         else:

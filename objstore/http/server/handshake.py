@@ -10,7 +10,6 @@ In every mode, a caller with another protocol number (wire/protocol.py) is refus
 
 import hmac
 import logging
-import math
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -19,18 +18,15 @@ from enum import Enum, auto
 from objstore.core.http.headers import environ_key
 from objstore.core.traffic import TrafficMode, TrafficPolicy
 from objstore.http.protocol.head import RequestHead, head_bytes
+from objstore.http.server.refusal_log import RefusalLog
 from objstore.http.transport.stream import PlainStream, Stream
 from objstore.http.transport.tls import TlsStream
 from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime import pauses
-from objstore.runtime.green import monotonic
 from objstore.wire.handshake import HELLO, PROOF_BYTES, HandshakeAgreement, accept_hello, new_nonce, time_in
 from objstore.wire.identity import REFUSED, TARGET
 from objstore.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER, refusal_of_caller
 
-LOG_EVERY_S = 60.0
-_LOGGED_MAX = 1000
-"""The most addresses that are logged per LOG_EVERY_S. It bounds the memory and the log that a network scan uses."""
 _HELLO = environ_key(HELLO.lower())
 _PROTOCOL = environ_key(PROTOCOL_HEADER)
 _TARGET = environ_key(TARGET.lower())
@@ -63,24 +59,11 @@ class ConnectionAdmission:
     admits_address: Callable[[str], bool] = lambda peer: True
     is_public: Callable[[RequestHead], bool] = lambda head: False
     is_other_server: Callable[[str, str], bool] = lambda dialled, local: False
-    _refusals: dict[str, int] = field(default_factory=dict)
-    _period_s: float = -math.inf
+    refusals: RefusalLog = field(default_factory=lambda: RefusalLog(_log, "connection"))
 
     def may_connect(self, peer: str) -> bool:
         """Returns whether to read from a new connection. Unless the mode is open, any address may bring a proof."""
         return self.source.current().mode is not TrafficMode.OPEN or self.admits_address(peer)
-
-    def log_refusal(self, peer: str, reason: str) -> None:
-        """Logs the first refusal of an address in each period."""
-        if monotonic() - self._period_s >= LOG_EVERY_S:
-            if unlogged := sum(self._refusals.values()):
-                _log.warning("further connections were refused and not logged count=%d", unlogged)
-            self._period_s, self._refusals = monotonic(), {}
-        if peer in self._refusals or len(self._refusals) >= _LOGGED_MAX:
-            self._refusals[""] = self._refusals.get("", 0) + 1
-            return
-        self._refusals[peer] = 0
-        _log.warning("connection refused: %s address=%s", reason, peer)
 
 
 class ConnectionGate:
@@ -115,21 +98,21 @@ class ConnectionGate:
             self._admitted_under = _NO_POLICY
             return GateVerdict.SERVE
         if reason := self._compare_protocols(head):
-            self._rules.log_refusal(self._peer, reason)
+            self._rules.refusals.note(self._peer, reason)
             self.response = _refusal(reason, head.method)
             return GateVerdict.REFUSE
         policy, reason = self._rules.source.current(), _NO_PROOF
         if _HELLO in head.fields and head.method == "OPTIONS" and head.content_length == 0 and policy.keys:
             if not (reason := self._challenge(head.fields[_HELLO], policy)):
                 return GateVerdict.CHALLENGE
-            self._rules.log_refusal(self._peer, reason)
+            self._rules.refusals.note(self._peer, reason)
         elif self._rules.is_public(head):
             return GateVerdict.SERVE
         if self._is_admitted(policy):
             self._admitted_under = policy
             return GateVerdict.SERVE
         if reason is _NO_PROOF:
-            self._rules.log_refusal(self._peer, reason)
+            self._rules.refusals.note(self._peer, reason)
         self.response = _refusal(reason, head.method)
         return GateVerdict.REFUSE
 
@@ -156,7 +139,7 @@ class ConnectionGate:
                 raise ConnectionResetError("closed during the handshake")
             self._proof += data
         if not hmac.compare_digest(self._proof, self._agreement.caller_proof()):
-            self._rules.log_refusal(self._peer, "the caller's proof of the cluster key is wrong")
+            self._rules.refusals.note(self._peer, "the caller's proof of the cluster key is wrong")
             raise ConnectionAbortedError("wrong proof")
         pauses.meet(self._peer, time_in(self._agreement.hello.nonce))
         self.awaits_proof = False

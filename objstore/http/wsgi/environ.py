@@ -168,8 +168,7 @@ class ConflictRule(Enum):
     It gets 409 only if no reader has seen it or will, and otherwise 503.
     """
 
-    TENTATIVE = "a later write keeps it from a quorum"
-    UNIQUE = "any replica has another write of the name, because the timestamp is the id of a new version"
+    UNIQUE = "any replica has another write of the name, because the timestamp is part of that name"
 
 
 class EntryTerms(NamedTuple):

@@ -57,7 +57,6 @@ from objstore.storage.engine import (
     CRC_HEADER,
     ETAG,
     Absent,
-    CachedKeyReader,
     StoredObject,
 )
 from objstore.storage.engines import local_readers_for
@@ -68,7 +67,7 @@ from objstore.wire.consistency.times import TIMES
 from objstore.wire.entries import ENTRIES_BELOW, KEY_HEAD, is_agreed_head
 from objstore.wire.fragments import OBJECT_RANGE, PREFERENCES
 from objstore.wire.identity import cluster_id
-from objstore.wire.object_read import CHANGED, DURABLE, WRITTEN, add_timestamps, not_found_headers
+from objstore.wire.object_read import CHANGED, WRITTEN, add_timestamps, not_found_headers
 from objstore.wire.request import POLICY_INDEX
 
 BODY_BYTES_AT_MOST = 1 << 16
@@ -232,9 +231,9 @@ class LocalObjects:
         self, drive: LocalDrive, null: ObjectAddress, method: str, opens_files: bool, wanted: str
     ) -> _Found | None:
         """Works like _read_checked() for the latest entry of a key, given the address of its null entry."""
-        reader: CachedKeyReader = drive.reader  # type: ignore[assignment]  # The first check finds any other reader.
+        reader = drive.reader
         try:
-            if not (hasattr(reader, "latest_entry") and drive.is_in_sync(null)):
+            if not (drive.is_in_sync(null)):
                 return None
             generation = reader.generation
             latest, stored = reader.latest_entry(null, method != TIMES)
@@ -340,7 +339,6 @@ def object_headers(stored: StoredObject) -> dict[str, str]:
     headers[ETAG] = f'"{stored.etag}"'
     add_timestamps(headers, stored.timestamp, stored.data_timestamp)
     if stored.versions is not None:
-        del headers[DURABLE]
         headers.pop(CRC_ETAG, None)
         headers |= stored.versions.headers()
     return headers

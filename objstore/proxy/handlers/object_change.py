@@ -85,7 +85,7 @@ from objstore.wire.consistency.promise import WriteOrder, plain_headers
 from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.entries import KEY_PROMISE, KEYED
 from objstore.wire.fragments import COMMIT
-from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
+from objstore.wire.object_change import CLEANS_QUEUE
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import POLICY_INDEX, of_policy
 from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE, of_shard, shard_path
@@ -503,8 +503,6 @@ class ObjectChanges:
         databases = self.row_places(change)
         listed, rows = next(iter(databases.items()))
         common = [*common, *_routing(change, listed)]
-        if place.ring.next_part_power is not None:
-            common.append((title(NEXT_PART_POWER), str(place.ring.next_part_power)))
         queue = None
         if change.expires is not None:
             queue = self._services.expiry_queue.container(change.expires, account, container, obj)

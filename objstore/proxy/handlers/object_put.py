@@ -18,9 +18,9 @@ from objstore.core.http.headers import environ_key, title
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import follow_up_timestamp
+from objstore.core.version_names import ID_TAKEN, follow_up_timestamp
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS
+from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, ON_CONFLICT, UPLOAD_FOOTERS, ConflictRule
 from objstore.http.wsgi.free_space import is_part_of_deletion
 from objstore.http.wsgi.hooks import BeforeCommit, BodyCheck, OverwriteCondition
 from objstore.http.wsgi.request import Request
@@ -42,9 +42,11 @@ from objstore.proxy.write.ties import TieBreaker
 from objstore.proxy.write.timestamps import (
     Overwritten,
     Sent,
+    is_done_by_quorum,
     timestamp_after_upload,
 )
 from objstore.wire.container_update import ROW_ETAG
+from objstore.wire.object_put import SAME_WRITE
 from objstore.wire.object_read import CHANGED
 from objstore.wire.shared_upload import SHARED_MEMORY
 
@@ -271,6 +273,10 @@ class ObjectPuts:
         status = write.status
         # A failed conditional PUT cannot count as overwritten, because the later write may have had the same condition.
         is_in_doubt = status == HTTPStatus.SERVICE_UNAVAILABLE and is_conditional(change.request)
+        if _has_taken_id(change, write):
+            if self._gives_up_id(change, stamp, write):
+                return page(HTTPStatus.CONFLICT, headers={ID_TAKEN: "true"})
+            is_in_doubt = True
         status = HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt else write.settled(status)
         if status == HTTPStatus.CONFLICT and not self._changes.is_successor_listed(change, stamp, write):
             status = HTTPStatus.SERVICE_UNAVAILABLE  # Listings must include the write that has overwritten it.
@@ -285,6 +291,19 @@ class ObjectPuts:
         response = _put_response(status, etag, stamp)
         response.headers |= replaced_upload(write) | replaced_stub(write)
         return response
+
+    def _gives_up_id(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite) -> bool:
+        """Returns whether a version that shares its id with another write is certain never to be read.
+
+        If a quorum has this version, the other write has not been acknowledged. One tombstone then removes both.
+        """
+        if not change.place.settings.is_strong:
+            return False
+        if is_done_by_quorum(write, "PUT"):
+            return is_success(self._changes.roll_back(change, stamp).status)
+        replies = (*write.prepare_replies, *write.counted_replies)
+        refusals = [each for each in replies if each.status == HTTPStatus.CONFLICT and SAME_WRITE not in each.headers]
+        return len({each.slot for each in refusals if each.is_primary}) >= write.quorum.quorum
 
     def _check_container(self, change: ObjectChange, stamp: Timestamp) -> int | None:
         """Checks the container as ContainerDeletions.doubt does, and rolls the PUT back if the container is gone.
@@ -315,6 +334,11 @@ def _is_checked_early(request: Request, length: int) -> bool:
     hook = request.environ.get(BEFORE_COMMIT)
     is_harmless = hook is None or (isinstance(hook, BodyCheck) and length <= SMALL_PUT_BYTES)
     return request.header("expect") is not None or not is_harmless
+
+
+def _has_taken_id(change: ObjectChange, write: ReplicatedWrite) -> bool:
+    """Returns whether the write is a new version whose id another write may have too."""
+    return change.request.environ.get(ON_CONFLICT) is ConflictRule.UNIQUE and write.has_conflict
 
 
 def _completed(request: Request, start: bytes, length: int) -> bytes:

@@ -6,11 +6,10 @@ The proxy calls it for each single write, so it also binds the daemons whose pip
 from functools import lru_cache
 
 from objstore.authz.request_parser import visible_container
-from objstore.authz.snapshot_checks import plain_refusal
 from objstore.core.entries import key_of
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.snapshots import catalog_of, is_plain_state
+from objstore.core.snapshots import catalog_of
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.object_access.bound import BoundStore
@@ -33,16 +32,14 @@ class SnapshotGuard:
         bucket, catalog = name.container or "", catalog_of(info.sysmeta)
         if visible_container(bucket) != bucket:
             return None  # Snapshots do not cover hidden containers.
-        key = name._replace(obj=key_of(name.obj or "")) if info.has_versions else name
+        key = name._replace(obj=key_of(name.obj or ""))
         latest = catalog.snapshots[-1]
         if not latest.is_ready:
             # Another proxy could otherwise put a write that follows this one into the snapshot.
             known_s = self._first_seen_s(name.account, bucket, latest) + LEASE_S
             green.sleep(max(0.0, known_s - self._store.clock.monotonic()))
         try:
-            pins = pin(BoundStore(self._store, environ), key, catalog, latest.epoch)
+            pin(BoundStore(self._store, environ), key, catalog, latest.epoch)
         except OperationRefused as refused:
             return refused.response
-        if key is name and any(is_plain_state(state) for _, state in pins.pins):
-            return plain_refusal(environ, (name.account or "", bucket, name.obj or ""), info, unless_copied=True)
         return None

@@ -48,7 +48,6 @@ from objstore.wire.fragments import (
 from objstore.wire.header_values import Header
 from objstore.wire.object_read import (
     CHANGED,
-    DURABLE,
     VERSIONS,
     WHOLE_IF_PRESENT,
     WRITTEN,
@@ -336,7 +335,6 @@ def _object_headers(head: ResponseHead, version: ArchiveVersion) -> dict[str, st
     headers = {name: head.headers[name] for name in filter(_describes_object, head.headers)}
     headers["etag"] = f'"{version.etag}"'
     headers["content-length"] = str(version.layout.size)
-    headers[DURABLE] = headers[WRITTEN]
     return headers
 
 

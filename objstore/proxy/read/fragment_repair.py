@@ -16,7 +16,6 @@ from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.update_targets import target_headers
 from objstore.ring.model import ReplicaLocation
 from objstore.wire.fragments import COMMIT, commit_headers, identity_query
-from objstore.wire.object_change import NEXT_PART_POWER
 from objstore.wire.object_read import WRITTEN
 from objstore.wire.update_targets import CONTAINER
 from objstore.wire.write_identity import WriteIdentity, identities_in
@@ -45,8 +44,6 @@ class FragmentRepair:
             *target_headers(CONTAINER, rows.partition, rows.members, use_replication=self.use_replication),
             ("Content-Length", "0"),
         ]
-        if place.ring.next_part_power is not None:
-            headers.append((title(NEXT_PART_POWER), str(place.ring.next_part_power)))
         self._request_all(BackendRequest(COMMIT, place.path, headers), step.members)
 
     def identities(self, timestamp: Timestamp, members: Iterable[int]) -> dict[int, WriteIdentity]:

@@ -50,6 +50,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime.concurrency.running_time import monotonic_at, running_s
 from objstore.wire.consistency.times import STALE
 from objstore.wire.fragments import COMMIT
+from objstore.wire.object_put import SAME_WRITE
 from objstore.wire.request import DRIVE_FULL
 
 FINAL_TIMEOUT_S = 60.0
@@ -139,6 +140,12 @@ class ReplicatedWrite:
         another."""
         is_open = self.quorum.needs_all and self.replicas.unanswered
         return HTTPStatus.SERVICE_UNAVAILABLE if is_open else self.quorum.final()
+
+    @property
+    def has_conflict(self) -> bool:
+        """Whether any replica has another write that is at least as new."""
+        replies = (*self.prepare_replies, *self.replies)
+        return any(reply.status == HTTPStatus.CONFLICT and SAME_WRITE not in reply.headers for reply in replies)
 
     def settled(self, status: int) -> int:
         """Returns the status of a PUT that will not be retried. A 409 must be certain, for the client gets 202."""

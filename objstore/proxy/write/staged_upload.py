@@ -60,7 +60,7 @@ class StagedUpload:
         bodies = [StagedBody(upload.boundary, *each) for each in upload.sent_bodies()]
 
         def ending(sink: UploadSink) -> Sequence[Piece]:
-            footers = {"Etag": upload.etag, CRC_FOOTER: crc_text(bodies[sink.replica].crc)}
+            footers = {CRC_FOOTER: crc_text(bodies[sink.replica].crc)}
             return chunk(mime_epilogue(upload.boundary, footers)), LAST_CHUNK
 
         sinks.drop_ended()

@@ -3,7 +3,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.consistency.write_quorum import WriteQuorum
-from objstore.proxy.write.states import TABLE, SlotEvent, SlotState, WriteProgress, progress_before_body, progress_of
+from objstore.proxy.write.states import TABLE, SlotEvent, SlotState, WriteProgress, progress_of
 
 FINAL = (201, 204, 404, 412, 503, 507)
 
@@ -93,17 +93,3 @@ def test_those_who_answer_later_do_not_change_what_is_decided(statuses, is_stron
         # A DELETE that most know nothing of is done when one replica had the object.
         assert before in (found, WriteProgress.OPEN) or (counts_404_as_deleted and before is WriteProgress.REFUSED)
     assert (quorum.final() < 300) == (found is WriteProgress.DONE)
-
-
-@pytest.mark.parametrize(
-    ("ready", "statuses", "found"),
-    [
-        (1, (), WriteProgress.OPEN),
-        (2, (), WriteProgress.DONE),
-        (2, (404,), WriteProgress.DONE),
-        (2, (409,), WriteProgress.OVER),
-        (0, (412,), WriteProgress.OVER),
-    ],
-)
-def test_whether_a_body_may_begin(ready, statuses, found):
-    assert progress_before_body(2, ready, statuses) is found

@@ -1,9 +1,9 @@
-"""Which server takes over the update targets of a server that fails during an upload."""
+"""Which server takes over the update targets of a server that fails during a write."""
 
 import pytest
 
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.write.target_takeover import takeover_footers, takeover_request
+from objstore.proxy.write.target_takeover import takeover_request, unserved_targets
 
 
 def sent(*shares, kind="Container"):
@@ -29,62 +29,32 @@ def sent(*shares, kind="Container"):
     ]
 
 
-def devices(found, kind="Container"):
-    return {slot: footers[f"X-Objstore-{kind}-Device"] for slot, footers in found.items()}
-
-
 @pytest.mark.parametrize(
-    ("shares", "live", "takers", "expected"),
+    ("shares", "served", "expected"),
     [
-        (["a", "b", "c"], {0, 1, 2}, [0, 1, 2], {}),
-        (["a", "b", "c"], {0, 2}, [0, 2], {0: "b"}),
-        (["a", "b", "c"], {2}, [2], {2: "a,b"}),
-        (["ab", "cd", "e"], {1, 2}, [1, 2], {1: "a", 2: "b"}),
-        (["a", "ba", "c"], {1, 2}, [1, 2], {}),
-        (["ab", "ca", "b"], {2}, [2], {2: "a,c"}),
-        (["a", "b", "c"], {0, 2}, [], {}),
-        (["a", "b", "c"], {0, 2}, [2], {2: "b"}),
-        (["a", "", "c"], {0, 2}, [0, 2], {}),
-        (["a", "b", ""], {0, 2}, [0, 2], {0: "b"}),
-    ],
-    ids=[
-        "nobody is lost",
-        "one is lost",
-        "two are lost",
-        "shared out",
-        "another has it as well",
-        "taken once",
-        "nobody takes more",
-        "only who takes more",
-        "the lost one had none",
-        "a taker without targets of its own",
+        pytest.param(["a", "b", "c"], {0, 1, 2}, None, id="nobody is lost"),
+        pytest.param(["a", "b", "c"], {0, 2}, "b", id="one is lost"),
+        pytest.param(["a", "b", "c"], {2}, "a,b", id="two are lost"),
+        pytest.param(["a", "ba", "c"], {1, 2}, None, id="another has it as well"),
+        pytest.param(["ab", "ca", "b"], {2}, "a,c", id="taken once"),
+        pytest.param(["a", "", "c"], {0, 2}, None, id="the lost one had none"),
     ],
 )
-def test_every_target_of_a_lost_server_is_taken_over_by_one_that_lives(shares, live, takers, expected):
-    assert devices(takeover_footers(sent(*shares), live, takers)) == expected
+def test_every_target_of_a_lost_server_is_taken_over(shares, served, expected):
+    assert dict(unserved_targets(sent(*shares), served)).get("X-Container-Device") == expected
 
 
-def test_footers_name_partition_host_and_device():
-    assert takeover_footers(sent("a", "b"), {0}, [0]) == {
-        0: {
-            "X-Objstore-Container-Partition": "7",
-            "X-Objstore-Container-Host": "b:1",
-            "X-Objstore-Container-Device": "b",
-        }
-    }
-
-
-def test_targets_of_the_expiry_queue_are_taken_over_too():
-    assert devices(takeover_footers(sent("a", "b", kind="Delete-At"), {0}, [0]), "Delete-At") == {0: "b"}
+@pytest.mark.parametrize("kind", ["Container", "Delete-At"])
+def test_the_headers_name_partition_host_and_device(kind):
+    found = dict(unserved_targets(sent("a", "b", kind=kind), {0}))
+    assert found == {f"X-{kind}-Partition": "7", f"X-{kind}-Host": "b:1", f"X-{kind}-Device": "b"}
 
 
 def test_a_repeated_request_names_the_targets_and_can_never_be_taken_for_the_object():
     (request,) = sent("a")
-    more = [("Transfer-Encoding", "chunked"), ("Expect", "100-continue"), ("If-None-Match", "*"), ("Etag", "x")]
-    more += [("X-Backend-Obj-Metadata-Footer", "yes"), ("X-Backend-Objstore-Crc", "yes"), ("X-Delete-At", "9")]
+    more = [("Transfer-Encoding", "chunked"), ("Etag", "x"), ("X-Backend-Objstore-Staged", "s"), ("X-Delete-At", "9")]
     request = request._replace(headers=[*request.headers, *more])
-    footers = {"X-Objstore-Container-Host": "b:1", "X-Objstore-Container-Device": "b"}
-    again = takeover_request(request, footers, "e" * 32)
+    again = takeover_request(request, [("X-Container-Host", "b:1"), ("X-Container-Device", "b")], "e" * 32)
     assert again.headers == [
         ("X-Timestamp", "1"),
         ("X-Delete-At", "9"),

@@ -12,6 +12,7 @@ from objstore.peers.exchange import BackendCaller, BackendRequest
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteTimeouts
+from objstore.proxy.write.staged_upload import StagedUpload
 from objstore.proxy.write.upload import BLOCK_BYTES, StreamedUpload
 from objstore.runtime import green
 from objstore.runtime.checksum import crc32c, crc_text
@@ -23,15 +24,13 @@ RING = make_ring(devices=5, replicas=3)
 PRIMARIES = RING.primaries(0)
 HANDOFFS = list(RING.handoffs(0))
 TIMES = WriteTimeouts(answer_s=0.4, lend_s=0.05, post_quorum_s=0.04)
-OURS = {"x-obj-metadata-footer": "yes", "x-objstore-crc": "yes", "x-objstore-targets": "yes"}
-OLDER = {"x-obj-metadata-footer": "yes", "x-objstore-crc": "yes"}
-THEIRS = {"x-obj-metadata-footer": "yes"}
 BODY = bytes(range(256)) * 3000
 PART_BYTES = len(BODY) // 3
 
 
-def takes(status=201, offered=OURS, **more):
-    return Says(status, interim=(offered,), **more)
+def takes(status=100, **more):
+    """A server that asks for the body, and responds to its end with this status."""
+    return Says(status, interim=({},), **more)
 
 
 @pytest.fixture
@@ -39,32 +38,23 @@ def errors():
     return limiter()
 
 
-def targets(slot):
-    return [
-        ("X-Container-Partition", "7"),
-        ("X-Container-Host", f"10.0.0.{slot}:6201"),
-        ("X-Container-Device", f"c{slot}"),
-    ]
-
-
 def upload_to(peers, errors, slots=PRIMARIES, handoffs=HANDOFFS, doubtful=(), **rules):
     def plan(servers):
-        return [BackendRequest("PUT", f"/0/a/c/o{slot}", targets(slot)) for slot in range(len(servers))]
+        return [BackendRequest("STAGE", f"/0/a/c/o{slot}", []) for slot in range(len(servers))]
 
     faults = FaultLog(errors, logging.getLogger("test"))
-    write = ReplicatedWrite(
-        BackendCaller(peers, 0.1, 0.1), faults, TIMES, plan, 3, counts_newer_as_stored=True, **rules
-    )
+    write = ReplicatedWrite(BackendCaller(peers, 0.1, 0.1), faults, TIMES, plan, 3, **rules)
     upload = StreamedUpload(write, "boundary")
     return upload, upload.open(WriteCandidates(list(slots), iter(handoffs), doubtful))
 
 
 def uploaded(peers, errors, body=BODY, limit=1 << 40, length=None, **options):
-    """The final status; 0 when the quorum was lost on the way."""
+    """Returns the drives that have the body, or None without a quorum."""
     upload, is_open = upload_to(peers, errors, **options)
     assert is_open
     try:
-        return upload.finish({}) if upload.relay(BytesInput(body), limit, length) else 0
+        staged = StagedUpload(upload).stage() if upload.relay(BytesInput(body), limit, length) else None
+        return None if staged is None else list(filter(None, staged.holders))
     finally:
         upload.abandon()
 
@@ -83,7 +73,7 @@ def documents(asked):
     """(object bytes, footers) of a framed body."""
     matched = re.fullmatch(
         rb"--boundary\r\nX-Document: object body\r\n\r\n(.*)\r\n--boundary\r\nX-Document: object metadata\r\n"
-        rb"Content-MD5: ([0-9a-f]{32})\r\n\r\n(.*)\r\n--boundary--",
+        rb"Content-MD5: ([0-9a-f]{32})\r\n\r\n(.*)\r\n--boundary\r\n",
         unchunked(asked.body),
         re.DOTALL,
     )
@@ -93,26 +83,11 @@ def documents(asked):
 
 def test_every_replica_gets_the_body_and_footers(peers, errors):
     peers.otherwise(takes())
-    assert uploaded(peers, errors) == 201
+    assert uploaded(peers, errors)
     for asked in peers.requests:
         data, footers = documents(asked)
         assert data == BODY
-        assert footers == {
-            "Etag": hashlib.md5(BODY).hexdigest(),
-            "X-Objstore-Body-Crc32c": crc_text(crc32c(BODY)),
-        }
-
-
-def test_a_server_without_the_offer_gets_no_crc(peers, errors):
-    peers.otherwise(takes(offered=THEIRS))
-    uploaded(peers, errors)
-    assert documents(peers.requests[0])[1] == {"Etag": hashlib.md5(BODY).hexdigest()}
-
-
-def test_a_server_without_footers_gets_the_bare_chunked_body(peers, errors):
-    peers.otherwise(takes()).on(PRIMARIES[1], takes(offered={}))
-    assert uploaded(peers, errors) == 201
-    assert unchunked(peers.asked(PRIMARIES[1])[0].body) == BODY
+        assert footers == {"X-Objstore-Body-Crc32c": crc_text(crc32c(BODY))}
 
 
 def test_others_have_a_turn_after_each_block_of_a_body_that_is_never_waited_for(peers, errors):
@@ -142,17 +117,15 @@ def test_others_have_a_turn_after_each_block_of_a_body_that_is_never_waited_for(
 
 @pytest.mark.parametrize("length", [None, 0], ids=["chunked", "of length 0"])
 def test_an_empty_body_is_stored(peers, errors, length):
-    peers.otherwise(takes()).on(PRIMARIES[1], takes(offered={}))
-    assert uploaded(peers, errors, body=b"", length=length) == 201
+    peers.otherwise(takes())
+    assert uploaded(peers, errors, body=b"", length=length)
     assert documents(peers.asked(PRIMARIES[0])[0])[0] == b""
-    assert peers.asked(PRIMARIES[1])[0].body == b"0\r\n\r\n"
 
 
-@pytest.mark.parametrize("offered", [OURS, {}], ids=["framed", "bare"])
-def test_a_body_of_known_length_travels_as_one_chunk(peers, errors, offered):
+def test_a_body_of_known_length_travels_as_one_chunk(peers, errors):
     body = BODY * 4
-    peers.otherwise(takes(offered=offered))
-    assert uploaded(peers, errors, body=body, length=len(body)) == 201
+    peers.otherwise(takes())
+    assert uploaded(peers, errors, body=body, length=len(body))
     for asked in peers.requests:
         assert b"%x\r\n%b\r\n" % (len(body), body) in bytes(asked.body)
         assert body in unchunked(asked.body)
@@ -167,13 +140,13 @@ def test_a_body_of_another_length_than_announced_is_stored_nowhere(peers, errors
     with pytest.raises(error):
         uploaded(peers, errors, length=length)
     assert peers.open_count == 0
-    assert not any(b"--boundary--" in asked.body for asked in peers.requests)
+    assert not any(b"object metadata" in asked.body for asked in peers.requests)
 
 
 @pytest.mark.parametrize("trouble", [REFUSES, Says(507), SILENT], ids=["refused", "full", "frozen"])
 def test_a_handoff_is_lent_before_the_body_goes_out(peers, errors, trouble):
     peers.otherwise(takes()).on(PRIMARIES[1], trouble)
-    assert uploaded(peers, errors) == 201
+    assert uploaded(peers, errors)
     assert documents(peers.asked(HANDOFFS[0])[0])[0] == BODY
 
 
@@ -188,15 +161,15 @@ def test_slow_primaries_take_the_place_of_their_handoffs_where_those_do_not_coun
     peers.otherwise(takes())
     for node in PRIMARIES[1:]:
         peers.on(node, takes(interim_after_s=2 * TIMES.lend_s))
-    assert uploaded(peers, errors, is_strong=True) == 201
+    assert uploaded(peers, errors, is_strong=True)
     assert [len(documents(peers.asked(node)[0])[0]) for node in PRIMARIES[:2]] == [len(BODY)] * 2
 
 
-@pytest.mark.parametrize("trouble", [SILENT, takes(stuck=True), takes(0)], ids=["opening", "body", "final answer"])
+@pytest.mark.parametrize("trouble", [SILENT, takes(stuck=True), takes(0)], ids=["opening", "body", "end of the body"])
 def test_a_node_that_says_nothing_is_left_alone_by_the_next_upload(peers, trouble):
     errors = limiter(answers=Frozen())
     peers.otherwise(takes()).on(PRIMARIES[1], trouble)
-    assert uploaded(peers, errors) == 201
+    assert uploaded(peers, errors)
     assert [errors.is_limited(node) for node in PRIMARIES] == [False, True, False]
 
 
@@ -208,140 +181,50 @@ def test_two_full_nodes_of_three_refuse_the_upload_with_503(peers, errors):
     assert peers.open_count == 0
 
 
-@pytest.mark.parametrize("status", [409, 412])
-def test_one_refusal_by_precondition_stops_the_upload(peers, errors, status):
-    peers.otherwise(takes()).on(PRIMARIES[2], Says(status))
-    upload, is_open = upload_to(peers, errors)
-    assert not is_open
-    assert [reply.status for reply in upload.write.replies] == [status]
-    assert peers.open_count == 0
-
-
-def test_servers_that_had_no_time_to_answer_before_a_refusal_are_not_blamed(peers):
-    errors = limiter(0, answers=Frozen())
-    peers.otherwise(takes(after_s=1)).on(PRIMARIES[2], Says(412)).on(PRIMARIES[0], SILENT)
-    upload_to(peers, errors)
-    assert not any(map(errors.is_limited, PRIMARIES))
-
-
 def test_a_sink_that_stops_draining_is_dropped_while_the_quorum_stands(peers, errors):
     peers.otherwise(takes()).on(PRIMARIES[2], takes(stuck=True))
     before = green.monotonic()
-    assert uploaded(peers, errors) == 201
+    assert uploaded(peers, errors)
     assert green.monotonic() - before < TIMES.answer_s
     assert documents(peers.asked(PRIMARIES[0])[0])[0] == BODY
 
 
 def test_an_upload_without_a_quorum_of_draining_sinks_fails(peers, errors):
     peers.otherwise(takes(stuck=True)).on(PRIMARIES[0], takes())
-    assert uploaded(peers, errors) == 0
+    assert uploaded(peers, errors) is None
     assert peers.open_count == 0
 
 
-def test_a_server_that_dies_in_mid_body_is_left_behind(peers, errors):
-    peers.otherwise(takes()).on(PRIMARIES[1], takes(breaks_after=PART_BYTES))
-    assert uploaded(peers, errors) == 201
-
-
-MISSED = {
-    "X-Objstore-Container-Partition": "7",
-    "X-Objstore-Container-Host": "10.0.0.1:6201",
-    "X-Objstore-Container-Device": "c1",
-}
-
-
-def told_of(peers, node):
-    _, footers = documents(peers.asked(node)[0])
-    return {name: value for name, value in footers.items() if "Container" in name}
-
-
 @pytest.mark.parametrize(
-    "loss", [takes(breaks_after=PART_BYTES), takes(stuck=True)], ids=["dies in mid-body", "freezes in mid-body"]
+    "loss",
+    [
+        pytest.param(takes(breaks_after=PART_BYTES), id="dies in mid-body"),
+        pytest.param(takes(ends_early=Breaks()), id="closes early"),
+        pytest.param(takes(ends_early=Says(507)), id="refuses early"),
+        pytest.param(takes(ends_at_last=True), id="dies at the end"),
+        pytest.param(takes(500), id="fails at the end"),
+        pytest.param(takes(422), id="finds the body damaged"),
+    ],
 )
-def test_the_container_server_of_a_lost_object_server_is_told_by_another(peers, errors, loss):
+def test_a_server_that_fails_during_the_body_is_left_behind(peers, errors, loss):
     peers.otherwise(takes()).on(PRIMARIES[1], loss)
-    assert uploaded(peers, errors) == 201
-    assert [told_of(peers, PRIMARIES[slot]) for slot in (0, 2)] == [MISSED, {}]
-
-
-@pytest.mark.parametrize("early", [Breaks(), Says(507)], ids=["closes", "refuses"])
-def test_a_server_that_ends_the_exchange_before_the_footers_is_found_in_time_for_them(peers, errors, early):
-    """Its socket still takes the last blocks: that alone says nothing."""
-    peers.otherwise(takes()).on(PRIMARIES[1], takes(ends_early=early))
-    assert uploaded(peers, errors) == 201
-    assert [told_of(peers, PRIMARIES[slot]) for slot in (0, 2)] == [MISSED, {}]
-
-
-def test_the_container_server_of_a_node_that_nobody_stood_in_for_is_told_by_another(peers, errors):
-    peers.otherwise(takes()).on(PRIMARIES[1], SILENT)
-    assert uploaded(peers, errors, handoffs=()) == 201
-    assert [told_of(peers, PRIMARIES[slot]) for slot in (0, 2)] == [MISSED, {}]
-
-
-def test_while_everybody_lives_nobody_is_told_of_more_targets(peers, errors):
-    peers.otherwise(takes())
-    uploaded(peers, errors)
-    assert [told_of(peers, node) for node in PRIMARIES] == [{}, {}, {}]
-
-
-@pytest.mark.parametrize("offered", [THEIRS, OLDER], ids=["foreign", "older"])
-def test_a_server_without_the_offer_is_told_of_no_targets(peers, errors, offered):
-    peers.otherwise(takes(offered=offered)).on(PRIMARIES[1], takes(breaks_after=PART_BYTES))
-    peers.on(PRIMARIES[2], takes())
-    assert uploaded(peers, errors) == 201
-    assert [told_of(peers, PRIMARIES[slot]) for slot in (0, 2)] == [{}, MISSED]
-
-
-@pytest.mark.parametrize(
-    "loss", [takes(0), takes(500), takes(ends_at_last=True)], ids=["says nothing", "fails", "dies"]
-)
-def test_the_container_server_of_a_server_lost_after_the_footers_is_told_by_one_that_has_the_object(
-    peers, errors, loss
-):
-    peers.otherwise(takes()).on(PRIMARIES[1], loss)
-    for slot in (0, 2):
-        peers.on(PRIMARIES[slot], takes(), Says(409))
-    assert uploaded(peers, errors) == 201
-    (again,) = [asked for asked in peers.requests if asked.header("content-length") == "0"]
-    assert again.address in (PRIMARIES[0].address, PRIMARIES[2].address)
-    assert (again.method, again.header("etag"), bytes(again.body)) == ("PUT", hashlib.md5(BODY).hexdigest(), b"")
-    assert [again.header(name.lower()) for name, _ in targets(1)] == [value for _, value in targets(1)]
-
-
-def test_the_only_server_that_has_the_object_tells_for_those_lost_though_the_client_hears_503(peers, errors):
-    peers.otherwise(takes(ends_at_last=True)).on(PRIMARIES[1], takes(), Says(409))
-    assert uploaded(peers, errors, handoffs=()) == 503
-    (again,) = [asked for asked in peers.requests if asked.header("content-length") == "0"]
-    assert (again.address, again.header("x-container-host")) == (PRIMARIES[1].address, "10.0.0.0:6201,10.0.0.2:6201")
-
-
-@pytest.mark.parametrize("loss", [takes(0), takes(409)], ids=["lost", "has a newer one"])
-@pytest.mark.parametrize("offered", [THEIRS, OLDER], ids=["foreign", "older"])
-def test_a_server_without_the_offer_gets_one_request(peers, errors, offered, loss):
-    peers.otherwise(takes(offered=offered)).on(PRIMARIES[1], loss)
-    assert uploaded(peers, errors) == 201
-    assert len(peers.requests) == 3
+    assert uploaded(peers, errors) == [PRIMARIES[0], PRIMARIES[2]]
 
 
 def test_two_servers_that_die_in_mid_body_fail_the_upload(peers, errors):
     peers.otherwise(takes(breaks_after=PART_BYTES)).on(PRIMARIES[0], takes())
-    assert uploaded(peers, errors) == 0
+    assert uploaded(peers, errors) is None
 
 
-def test_an_upload_is_stored_where_one_server_has_it_and_another_a_newer_one(peers, errors):
-    peers.otherwise(takes(0)).on(PRIMARIES[0], takes()).on(PRIMARIES[1], takes(409))
-    assert uploaded(peers, errors, handoffs=()) == 201
-
-
-def test_no_success_without_a_quorum_of_final_answers(peers, errors):
+def test_no_success_unless_a_quorum_has_the_body_on_its_drives(peers, errors):
     peers.otherwise(takes(503)).on(PRIMARIES[0], takes())
-    assert uploaded(peers, errors) == 503
+    assert uploaded(peers, errors) is None
 
 
-def test_a_frozen_server_does_not_hold_up_the_final_answer(peers, errors):
+def test_a_frozen_server_does_not_hold_up_the_end_of_the_body(peers, errors):
     peers.otherwise(takes()).on(PRIMARIES[1], takes(0))
     before = green.monotonic()
-    assert uploaded(peers, errors) == 201
+    assert uploaded(peers, errors)
     assert green.monotonic() - before < 1
 
 
@@ -350,7 +233,7 @@ def test_a_chunked_body_over_the_limit_is_cut_and_stored_nowhere(peers, errors):
     with pytest.raises(BodyTooLarge):
         uploaded(peers, errors, limit=len(BODY) - 1)
     assert peers.open_count == 0
-    assert not any(b"--boundary--" in asked.body for asked in peers.requests)
+    assert not any(b"object metadata" in asked.body for asked in peers.requests)
 
 
 class Vanishing(BytesInput):
@@ -369,30 +252,30 @@ def test_a_client_that_vanishes_leaves_nothing_stored(peers, errors):
         upload.relay(Vanishing(BODY), 1 << 40)
     upload.abandon()
     assert peers.open_count == 0
-    assert not any(b"--boundary--" in asked.body for asked in peers.requests)
+    assert not any(b"object metadata" in asked.body for asked in peers.requests)
 
 
 def test_a_node_under_error_limiting_is_asked_when_the_quorum_cannot_be_had_without_it(peers, errors):
     peers.otherwise(takes()).on(PRIMARIES[1], REFUSES)
-    assert uploaded(peers, errors, slots=[None, *PRIMARIES[1:]], handoffs=(), doubtful=PRIMARIES[:1]) == 201
+    assert uploaded(peers, errors, slots=[None, *PRIMARIES[1:]], handoffs=(), doubtful=PRIMARIES[:1])
     assert peers.asked(PRIMARIES[0])
 
 
 def test_a_node_under_error_limiting_is_left_alone_while_the_others_are_enough(peers, errors):
     peers.otherwise(takes())
-    assert uploaded(peers, errors, slots=[None, *PRIMARIES[1:]], handoffs=(), doubtful=PRIMARIES[:1]) == 201
+    assert uploaded(peers, errors, slots=[None, *PRIMARIES[1:]], handoffs=(), doubtful=PRIMARIES[:1])
     assert not peers.asked(PRIMARIES[0])
 
 
 def test_nodes_of_the_last_resort_stand_in_for_frozen_ones_when_handoffs_are_not_enough(peers, errors):
     peers.otherwise(takes()).on(PRIMARIES[1], SILENT).on(PRIMARIES[2], SILENT)
     before = green.monotonic()
-    assert uploaded(peers, errors, handoffs=(), doubtful=HANDOFFS[:1]) == 201
+    assert uploaded(peers, errors, handoffs=(), doubtful=HANDOFFS[:1])
     assert green.monotonic() - before < TIMES.answer_s
 
 
 def test_a_node_of_the_last_resort_that_completes_the_quorum_ends_the_wait_for_a_frozen_one(peers, errors):
     peers.otherwise(takes()).on(PRIMARIES[1], SILENT)
     before = green.monotonic()
-    assert uploaded(peers, errors, slots=[None, *PRIMARIES[1:]], handoffs=(), doubtful=PRIMARIES[:1]) == 201
+    assert uploaded(peers, errors, slots=[None, *PRIMARIES[1:]], handoffs=(), doubtful=PRIMARIES[:1])
     assert green.monotonic() - before < TIMES.answer_s
