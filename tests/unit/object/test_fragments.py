@@ -198,7 +198,7 @@ def test_only_a_committed_version_has_its_row_recovered(node):
 
 def test_records_prepare_and_commit_and_only_the_commit_holds_a_row(tmp_path, monkeypatch):
     monkeypatch.setattr(held_rows, "CHECK_S", 0.01)
-    node = erasure_node(tmp_path, PACKED_ENGINE)
+    node = erasure_node(tmp_path)
     context = node.app._handlers["TIMES"]._context
     commits = RecordCommits(context, held_rows.HeldRows(context.updates, logging.getLogger()))
     channel = SimpleNamespace(unconfirmed={1}, is_closed=True)

@@ -1,4 +1,4 @@
-"""object/handlers/ssync.py: the input that a receiver accepts and refuses. test_ssync_vectors.py has the recordings."""
+"""object/handlers/ssync.py: the input that a receiver accepts and refuses."""
 
 import fcntl
 import hashlib
