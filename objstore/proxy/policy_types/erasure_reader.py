@@ -37,7 +37,6 @@ from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
 from objstore.wire.entries import KEY_HEAD, is_agreed_head
 from objstore.wire.fragments import (
     BY_SEALS,
-    FRAGMENTS,
     OBJECT_RANGE,
     FragmentVersions,
     Preference,
@@ -60,7 +59,7 @@ from objstore.wire.write_identity import WriteIdentity, identities_in
 _EVALUATED_HERE = frozenset({
     "if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range", WHOLE_IF_PRESENT,
 })  # fmt: skip
-_OF_THE_ARCHIVE = frozenset({FRAGMENTS, VERSIONS, OBJECT_RANGE, "content-range"})
+_OF_THE_ARCHIVE = frozenset({VERSIONS, OBJECT_RANGE, "content-range"})
 _ATTEMPTS = 6
 """How often a read starts, if the version that it has chosen is overwritten each time before it has the fragments."""
 _UNAVAILABLE = ObjectReadResult(HTTPStatus.SERVICE_UNAVAILABLE, {})

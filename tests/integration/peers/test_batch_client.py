@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import pytest
 
 from objstore.http.client.pool import ConnectionPool
-from objstore.peers.batch_client import RETRY_BATCH_S, BatchClient, ObjectQuery
+from objstore.peers.batch_client import BatchClient, ObjectQuery
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.wire.batch import REQUESTS_AT_MOST, BatchItemResponse, encode_response
@@ -44,8 +44,8 @@ def clock():
 
 
 @pytest.fixture
-def client(clock):
-    return BatchClient(NodeClient("tester", Timeouts(20.0, 20.0), ConnectionPool(OPEN)), clock.monotonic)
+def client():
+    return BatchClient(NodeClient("tester", Timeouts(20.0, 20.0), ConnectionPool(OPEN)))
 
 
 def questions(*nodes, count=3, method="HEAD"):
@@ -82,20 +82,6 @@ def test_more_than_one_request_takes_are_several(peers, client):
     node, heard = peers(said(503))
     assert {each.status for each in client.query(questions(node, count=REQUESTS_AT_MOST + 2))} == {503}
     assert methods(heard) == [b"BATCH"] * 2
-
-
-@pytest.mark.parametrize("status", [405, 501])
-def test_a_server_that_does_not_know_it_is_asked_one_by_one_and_for_a_while_not_asked_again(
-    peers, client, clock, status
-):
-    node, heard = peers(said(status))
-    assert {each.status for each in client.query(questions(node, count=12))} == {status}
-    assert sorted(methods(heard)) == [b"BATCH"] + [b"HEAD"] * 12
-    client.query(questions(node, count=2))
-    assert methods(heard).count(b"BATCH") == 1
-    clock.advance(RETRY_BATCH_S + 1)
-    client.query(questions(node, count=2))
-    assert methods(heard).count(b"BATCH") == 2
 
 
 def test_what_a_node_says_of_all_is_the_answer_to_each(peers, client):

@@ -15,7 +15,6 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.net.listen import listen
 from objstore.wire.container_update import Redirect
-from tests.support.clock import SimClock
 from tests.support.identities import OPEN
 from tests.support.rings import make_device
 
@@ -71,7 +70,7 @@ def container():
 
 @pytest.fixture
 def rows():
-    return ContainerRows(NodeClient("object-updater", Timeouts(5.0, 20.0), ConnectionPool(OPEN)), SimClock().monotonic)
+    return ContainerRows(NodeClient("object-updater", Timeouts(5.0, 20.0), ConnectionPool(OPEN)))
 
 
 def test_a_row_says_that_it_would_follow_a_redirect(container, rows):
@@ -130,26 +129,11 @@ def test_many_rows_are_one_request(container, rows):
 def test_many_rows_may_be_refused(container, rows, status):
     container.answers["UPDATE"] = status, {}
     assert rows.send_many(container.node, 7, "a/c", HEADERS, b"[{}]") == RowResponse(status)
-    assert rows.may_take_many(container.node)
 
 
-@pytest.mark.parametrize("status", [400, 405, 501])
-def test_who_does_not_know_update_is_not_asked_again_for_a_while(container, status):
-    clock = SimClock()
-    rows = ContainerRows(NodeClient("x", Timeouts(5.0, 20.0), ConnectionPool(OPEN)), clock.monotonic)
-    container.answers["UPDATE"] = status, {}
-    assert rows.send_many(container.node, 7, "a/c", HEADERS, b"[{}]") is None
-    assert not rows.may_take_many(container.node)
-    clock.advance(601)
-    assert rows.may_take_many(container.node)
-
-
-def test_who_took_many_rows_once_knows_how_whatever_it_says_of_others(container, rows):
-    container.answers["UPDATE"] = 202, {}
-    rows.send_many(container.node, 7, "a/c", HEADERS, b"[{}]")
+def test_rows_of_which_one_is_invalid_must_be_sent_singly(container, rows):
     container.answers["UPDATE"] = 400, {}
     assert rows.send_many(container.node, 7, "a/c", HEADERS, b"[{}]") is None
-    assert rows.may_take_many(container.node)
 
 
 def test_a_refused_connection_is_no_answer_and_asked_again(rows):
@@ -168,7 +152,6 @@ def test_an_unresponsive_node_costs_its_timeout_once(container):
     with listen(("127.0.0.1", 0)) as frozen:
         rows = ContainerRows(
             NodeClient("x", Timeouts(5.0, 0.05), ConnectionPool(OPEN), unresponsive=UnresponsiveServers(never)),
-            SimClock().monotonic,
         )
         node = node_at(frozen.getsockname()[1])
         assert rows.send(node, 7, "PUT", "a/c/o", HEADERS) == NO_RESPONSE

@@ -15,7 +15,7 @@ from tests.support.raw_peers import raw_peer
 from tests.support.rings import ring_of
 
 pytestmark = pytest.mark.usefixtures("idle_time")
-TAKEN, REFUSED, UNKNOWN = "202 Accepted", "507 Insufficient Storage", "405 Method Not Allowed"
+TAKEN, REFUSED, INVALID = "202 Accepted", "507 Insufficient Storage", "400 Bad Request"
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ TAKEN, REFUSED, UNKNOWN = "202 Accepted", "507 Insufficient Storage", "405 Metho
         ([TAKEN, REFUSED], True, True),
         ([TAKEN, REFUSED, REFUSED], True, False),
         ([TAKEN, TAKEN, REFUSED], True, True),
-        ([UNKNOWN, UNKNOWN, REFUSED], False, False),
+        ([INVALID, INVALID, REFUSED], False, False),
     ],
 )
 def test_rows_are_removed_when_enough_primaries_have_taken_them(answers, by_one, by_quorum):

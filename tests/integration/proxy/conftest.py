@@ -1,13 +1,13 @@
 import pytest
 
 from objstore.runtime.shared_memory import generations
-from tests.support.storage_nodes import FILES, STRONG, StorageNodes, eventually
+from tests.support.storage_nodes import STRONG, StorageNodes, eventually
 
 
 @pytest.fixture
 def strong_nodes(tmp_path):
     """Storage servers for one test, where consistency is strong."""
-    with StorageNodes(tmp_path, nodes=4, engine=FILES, **STRONG) as running:
+    with StorageNodes(tmp_path, nodes=4, **STRONG) as running:
         yield running
 
 

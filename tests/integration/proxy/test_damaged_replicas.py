@@ -7,19 +7,16 @@ import pytest
 
 from objstore.proxy.read.object_body import BodyLost
 from tests.support.bit_rot import WRITERS, flip_bit
-from tests.support.storage_nodes import FILES, PACKED, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 BODY = random.Random(0).randbytes(2_500_000)
 BAD = 2_000_000
 
 
-@pytest.fixture(
-    scope="module", params=[("strong", PACKED), ("available", FILES)], ids=["strong-packed", "available-files"]
-)
+@pytest.fixture(scope="module", params=["strong", "available"])
 def nodes(request, tmp_path_factory):
-    consistency, engine = request.param
     directory = tmp_path_factory.mktemp("damaged")
-    with StorageNodes(directory, 3, engine=engine, consistency=consistency) as made:
+    with StorageNodes(directory, 3, consistency=request.param) as made:
         yield made
 
 

@@ -5,16 +5,14 @@ import pytest
 from objstore.core.info import ContainerInfo
 from objstore.proxy import info_cache
 from objstore.runtime import green
-from tests.support.storage_nodes import FILES, STRONG, StorageNodes, eventually
+from tests.support.storage_nodes import STRONG, StorageNodes, eventually
 
 PATH = "/v1/AUTH_a/c/o"
 
 
 @pytest.fixture
 def nodes(tmp_path):
-    with StorageNodes(
-        tmp_path, engine=FILES, **STRONG | {"concurrency_timeout": "10", "lend_timeout": "10"}
-    ) as running:
+    with StorageNodes(tmp_path, **STRONG | {"concurrency_timeout": "10", "lend_timeout": "10"}) as running:
         yield running
 
 

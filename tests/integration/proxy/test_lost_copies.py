@@ -16,7 +16,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
 from tests.support.identities import KEYED
-from tests.support.storage_nodes import FILES, Away, StorageNodes, forget_settings
+from tests.support.storage_nodes import Away, StorageNodes, forget_settings
 from tests.support.sync_states import make_stale
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
@@ -27,7 +27,7 @@ CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 @pytest.fixture
 def nodes(tmp_path, monkeypatch):
     monkeypatch.setattr(backfill, "RING_KNOWN_S", 0.0)
-    with StorageNodes(tmp_path, nodes=4, consistency="strong", engine=FILES) as running:
+    with StorageNodes(tmp_path, nodes=4, consistency="strong") as running:
         yield running
 
 

@@ -11,7 +11,7 @@ CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 
 @pytest.mark.parametrize("is_restarted", [True, False], ids=["stopped", "running"])
 def test_a_read_fails_instead_of_missing_an_acknowledged_write(tmp_path, is_restarted):
-    with StorageNodes(tmp_path, nodes=3, engine="egg:objstore#packed", **STRONG) as nodes:
+    with StorageNodes(tmp_path, nodes=3, **STRONG) as nodes:
         assert nodes.proxy().put(CONTAINER).status == 201
         nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", 0)
         assert nodes.proxy().put(PATH, body=b"acknowledged").status == 201

@@ -23,7 +23,7 @@ from tests.integration.object.passes.test_expire import Expiry
 from tests.support.object_filters import FilteredClient
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
-from tests.support.storage_nodes import FILES, Away, StorageNodes
+from tests.support.storage_nodes import Away, StorageNodes
 from tests.support.sync_world import SyncWorld, write_realms
 
 pytestmark = pytest.mark.cluster
@@ -64,7 +64,7 @@ def rule():
 def nodes(tmp_path_factory):
     directory = tmp_path_factory.mktemp("removal")
     write_realms(directory)
-    with StorageNodes(directory, consistency="strong", engine=FILES) as running:
+    with StorageNodes(directory, consistency="strong") as running:
         yield running
 
 
@@ -266,7 +266,7 @@ def test_an_unguarded_container_costs_no_further_request(nodes, bucket, request,
 
 @pytest.mark.long
 def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule):
-    with StorageNodes(tmp_path, consistency="strong", engine=FILES) as nodes:
+    with StorageNodes(tmp_path, consistency="strong") as nodes:
         expiry = Expiry(nodes)
         kept, other = expiry.paths_of_one_queue(2)  # Without the rule, these two would be a batch.
         expiry.put(kept, **KEEP)
@@ -283,7 +283,7 @@ def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule):
 
 @pytest.mark.long
 def test_the_expirer_keeps_a_protected_part_that_was_queued_for_deletion(tmp_path, rule):
-    with StorageNodes(tmp_path, consistency="strong", engine=FILES) as nodes:
+    with StorageNodes(tmp_path, consistency="strong") as nodes:
         expiry, s3 = Expiry(nodes), S3Site(nodes.proxy(), min_segment_size="1")
         upload = Upload(s3, "c")
         upload.put(1, b"kept part")
@@ -310,7 +310,7 @@ def test_an_object_that_has_expired_is_still_protected(nodes, bucket, rule):
 
 def test_the_account_reaper_keeps_the_object_and_its_container(tmp_path, rule):
     with (
-        StorageNodes(tmp_path, engine=FILES, consistency="available") as nodes,
+        StorageNodes(tmp_path, consistency="available") as nodes,
         contextlib.closing(World(nodes)) as world,
     ):
         world.fill("c", ["kept", "other"])
@@ -325,7 +325,7 @@ def test_the_account_reaper_keeps_the_object_and_its_container(tmp_path, rule):
 
 def test_the_account_reaper_keeps_the_parts_of_a_protected_object(tmp_path, rule):
     with (
-        StorageNodes(tmp_path, engine=FILES, consistency="available") as nodes,
+        StorageNodes(tmp_path, consistency="available") as nodes,
         contextlib.closing(World(nodes)) as world,
     ):
         s3 = S3Site(world.proxy, account="AUTH_v", min_segment_size="1")
@@ -357,7 +357,7 @@ def test_the_upload_reaper_keeps_the_upload(nodes, s3, bucket, rule):
 
 @pytest.mark.long
 def test_the_reconciler_keeps_the_old_copy_and_its_entry(tmp_path, rule):
-    with StorageNodes(tmp_path, engine=FILES, consistency="available") as nodes:
+    with StorageNodes(tmp_path, consistency="available") as nodes:
         misplaced = Misplacement(nodes)
         misplaced.stray(**KEEP)
         misplaced.stray(path="/v1/AUTH_a/c/other")

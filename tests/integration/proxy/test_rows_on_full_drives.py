@@ -6,12 +6,12 @@ from objstore.http.wsgi import drive_probe
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.proxy.consistency import row_quorum
 from objstore.wire.probe import DriveSpace
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("rows"), engine=FILES, error_suppression_limit="1000") as running:
+    with StorageNodes(tmp_path_factory.mktemp("rows"), error_suppression_limit="1000") as running:
         yield running
 
 

@@ -9,7 +9,6 @@ from urllib.parse import quote, urlencode
 import pytest
 
 from objstore.core.uploads import hidden_container
-from objstore.core.version_names import versions_container
 from objstore.proxy.shards import listing
 from objstore.proxy.shards.reads import ShardReads
 from objstore.wire.consistency.times import SPREAD
@@ -48,8 +47,8 @@ class Site:
 
 
 @pytest.fixture
-def site(request, tmp_path, stored_format):
-    with StorageNodes(tmp_path, consistency=getattr(request, "param", "strong"), stored_format=stored_format) as nodes:
+def site(request, tmp_path):
+    with StorageNodes(tmp_path, consistency=getattr(request, "param", "strong")) as nodes:
         proxy = nodes.proxy()
         with closing(ShardWorld(nodes, proxies=[proxy])) as world, closing(Replicas(nodes, "container")) as databases:
             yield Site(nodes, proxy, world, databases)
@@ -189,7 +188,6 @@ def s3_pages(s3, bucket, query, markers):
     raise AssertionError("the listing does not end")
 
 
-@pytest.mark.both_formats
 def test_short_pages_of_s3_miss_and_repeat_nothing_and_swift_gets_none(site, monkeypatch):
     monkeypatch.setattr(listing, "_SPARSE_SHARDS_MAX", 1)
     s3 = S3Site(site.proxy)
@@ -200,8 +198,6 @@ def test_short_pages_of_s3_miss_and_repeat_nothing_and_swift_gets_none(site, mon
     for key in ("a/1", "b/1"):
         s3("DELETE", bucket, key)
     site.world.split(f"AUTH_a/{bucket}", ["a/", "a/2", "a/3", "b/2", "b/3"])
-    if site.nodes.stored_format == 4:
-        site.world.split(f"AUTH_a/{versions_container(bucket)}", ["\0a/2"])
     of_versions = {"key-marker": "NextKeyMarker", "version-id-marker": "NextVersionIdMarker"}
     for query, markers, keys, folders in (
         ({}, {"marker": "NextMarker"}, ["a/5", "c"], ["a/", "c"]),
@@ -210,7 +206,7 @@ def test_short_pages_of_s3_miss_and_repeat_nothing_and_swift_gets_none(site, mon
     ):
         for delimiter, expected in (("", keys), ("/", folders)):
             pages = s3_pages(s3, bucket, query | {"delimiter": delimiter}, markers)
-            # A native listing of versions shows every row that it reads, so it has no reason to end early.
-            is_short = site.nodes.stored_format == 4 or "versions" not in query
+            # A listing of versions shows every row that it reads, so it has no reason to end early.
+            is_short = "versions" not in query
             assert (sum(pages, []), len(pages) > 2) == (expected, is_short), (query, delimiter)
     assert [item["name"] for item in site.items(f"AUTH_a/{bucket}")] == ["a/5", "c"]

@@ -20,12 +20,12 @@ from objstore.wire.shard_range import ShardState
 from objstore.wire.shard_routes import ShardRoutes
 from tests.integration.proxy.write.test_batched_write import connect, http_writes
 from tests.support.sharder import ShardWorld
-from tests.support.storage_nodes import FILES, StorageNodes, eventually
+from tests.support.storage_nodes import StorageNodes, eventually
 
 ROOT = "AUTH_a/c"
 PATH = f"/v1/{ROOT}"
 POLICIES = pytest.mark.parametrize(
-    "site", [{}, {"engine": FILES}, {"scheme": ErasureScheme(2, 1)}], ids=["packed", "files", "coded"], indirect=True
+    "site", [{}, {"scheme": ErasureScheme(2, 1)}], ids=["copies", "coded"], indirect=True
 )
 
 

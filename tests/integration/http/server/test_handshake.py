@@ -401,7 +401,7 @@ def test_a_connection_without_a_key_states_the_number_once_even_if_it_begins_wit
     assert [each for each in stated if each[0] != "/"] == [("/healthcheck", True), ("/private", False)]
 
 
-def test_an_open_server_admits_swift_which_states_no_release():
+def test_an_open_server_admits_a_caller_that_states_no_release():
     with storage_server(TrafficMode.OPEN) as (address, _), RawClient(*address) as client:
         client.send(PRIVATE)
         assert client.read_until(END).startswith(b"HTTP/1.1 200")

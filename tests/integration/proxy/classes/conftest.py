@@ -2,9 +2,9 @@ import pytest
 
 from objstore.core.policy import ErasureScheme
 from tests.support.storage_classes import CLASSES, ClassWorld
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
-_HOMES = {"packed": {}, "files": {"engine": FILES}, "coded": {"scheme": ErasureScheme(2, 2, segment_size=4096)}}
+_HOMES = {"copies": {}, "coded": {"scheme": ErasureScheme(2, 2, segment_size=4096)}}
 
 
 @pytest.fixture(

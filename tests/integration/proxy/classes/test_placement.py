@@ -12,7 +12,6 @@ import pytest
 from objstore.container.passes.lifecycle import sweep
 from objstore.core.stubs import STUB
 from objstore.daemon.pass_ import EVERYTHING
-from objstore.http.wsgi import dispatch
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object.passes.expire.batch import BatchExpirer
 from objstore.object.passes.expire.daemon import ObjectExpirer
@@ -235,12 +234,6 @@ def test_an_outdated_proxy_gets_no_stub(world, monkeypatch, caplog):
     assert {swift.request(method, f"{ACCOUNT}/{bucket}/k").status for method in ("GET", "HEAD")} <= {403, 503}
     assert "does not know storage classes" in caplog.text
     assert swift.get(f"{ACCOUNT}/{bucket}/hot").status == 200
-
-
-def test_no_stub_is_written_while_an_object_server_is_outdated(world, monkeypatch):
-    monkeypatch.setattr(dispatch, "KNOWS_STUBS", "x-other")
-    refused = world.s3("PUT", world.bucket(), "k", body=BODY, headers=COLD)
-    assert refused.status == 501 and b"no storage classes" in refused.body
 
 
 @pytest.mark.long

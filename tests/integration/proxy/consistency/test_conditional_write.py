@@ -176,9 +176,7 @@ def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, contain
     """The dead writer's promises remain, and no proxy releases them."""
     monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.5)
     with monkeypatch.context() as patch:
-        patch.setattr(
-            conditional_write.ConditionalWrite, "execute", lambda self, fixed, write: self.admit(fixed) and page(503)
-        )
+        patch.setattr(conditional_write.ConditionalWrite, "execute", lambda self, write: self.admit() and page(503))
         assert write(proxy, f"{container}/o", "small", if_none_match="*") == 503
     assert write(proxy, f"{container}/o", "small", if_none_match="*") == 201
 
@@ -189,7 +187,7 @@ def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, contain
 def test_a_write_that_one_server_may_have_is_not_refused(tmp_path, how, third):
     """Two have lost their promise. The third stores it; then its answer is late, or its drive fails."""
     with StorageNodes(tmp_path, nodes=3, consistency="strong", **FAST) as nodes:
-        nodes.unknown_methods.add("WRITES")
+        nodes.decline_write_channels()
         proxy, over = nodes.proxy(), green.Future()
         path = f"{proxy.new_container()}/o"
         proxy.put(path, body=OLD)
@@ -219,32 +217,3 @@ def test_a_write_that_one_server_may_have_is_not_refused(tmp_path, how, third):
             assert write(proxy, path, how, if_match=ETAG) == 503
         finally:
             over.set()
-
-
-def test_servers_that_know_no_promises_judge_by_themselves(tmp_path):
-    with StorageNodes(tmp_path, nodes=3, **FAST) as nodes:
-        nodes.unknown_methods.add(PROMISE)
-        proxy = nodes.proxy()
-        container = proxy.new_container()
-        for how in ("small", "large"):
-            assert write(proxy, f"{container}/{how}", how, if_none_match="*") == 201
-            assert write(proxy, f"{container}/{how}", how, if_none_match="*") == 412
-            assert write(proxy, f"{container}/{how}", how, if_match="*") == 201
-
-
-@pytest.mark.long
-def test_a_put_with_footers_that_meets_a_competitor_on_one_server_is_not_acknowledged(tmp_path):
-    with StorageNodes(tmp_path, nodes=3, consistency="strong") as nodes:
-        nodes.unknown_methods.add("STAGE")
-        proxy, server = nodes.proxy(), nodes.server(0, "object")
-        path, app = f"{proxy.new_container()}/o", server.app
-
-        def with_later_write(environ, start_response):
-            if environ["REQUEST_METHOD"] != "PUT":
-                return app(environ, start_response)
-            later = {"x-backend-timestamp": proxy.app._services.clock.now().internal}
-            return page(409, headers=later)(environ, start_response)
-
-        server.app = with_later_write
-        assert write(proxy, path, "large", if_none_match="*") == 409
-        assert proxy.get(path).status == 404

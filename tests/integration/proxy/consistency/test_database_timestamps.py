@@ -3,7 +3,6 @@
 import pytest
 
 from objstore.peers.exchange import BackendRequest, wait_for_completed
-from objstore.replication.databases import read_repair
 from objstore.runtime import green
 from tests.integration.proxy.write.test_timestamps import Behind
 from tests.support.storage_nodes import Away, eventually
@@ -113,19 +112,6 @@ def test_a_change_that_cannot_be_dated_is_sent_to_nobody(strong_nodes, proxy, pr
     strong_nodes.seen.clear()
     assert proxy.request(method, CONTAINER, {COLOUR: "red"}).status == 503
     assert not strong_nodes.asked("container", method)
-
-
-@pytest.mark.parametrize("release", ["swift", "ours before"])
-def test_with_servers_that_do_not_say_a_change_is_dated_again(strong_nodes, proxy, slow, monkeypatch, release):
-    if release == "swift":
-        strong_nodes.unknown_methods.add("TIMES")
-    else:
-        monkeypatch.setattr(read_repair, "LATEST", "x-nothing")
-    strong_nodes.seen.clear()
-    assert slow.post(CONTAINER, {COLOUR: "red"}).status == 204
-    assert len(dates(strong_nodes, "container", "POST")) == 2
-    assert proxy.head(CONTAINER).headers[COLOUR] == "red"
-    assert [slow.delete(CONTAINER).status, proxy.head(CONTAINER).status] == [204, 404]
 
 
 @pytest.mark.long

@@ -8,7 +8,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT
 from objstore.proxy.consistency import conditional_write
 from objstore.storage import promises
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 PATH = "/v1/AUTH_a/c/o"
 OLD, LOST, OTHER = ({"If-Match": hashlib.md5(body).hexdigest()} for body in (b"old", b"lost", b"other"))
@@ -16,9 +16,7 @@ OLD, LOST, OTHER = ({"If-Match": hashlib.md5(body).hexdigest()} for body in (b"o
 
 @pytest.fixture(params=["strong", "available"])
 def nodes(request, tmp_path):
-    with StorageNodes(
-        tmp_path, nodes=3, consistency=request.param, error_suppression_limit="1000", engine=FILES
-    ) as running:
+    with StorageNodes(tmp_path, nodes=3, consistency=request.param, error_suppression_limit="1000") as running:
         yield running
 
 

@@ -8,7 +8,7 @@ from objstore.core.policy import ErasureScheme
 from objstore.object.handlers.commit import VersionCommits
 from objstore.proxy.consistency import row_quorum
 from objstore.wire.update_targets import AGAIN
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.usefixtures("low_threshold")
 @pytest.fixture(scope="module", params=[None, ErasureScheme(2, 2)], ids=["copies", "2+2"])
 def nodes(request, tmp_path_factory):
     settings = {"consistency": "strong", "error_suppression_limit": "1000"}
-    with StorageNodes(tmp_path_factory.mktemp("rows"), scheme=request.param, engine=FILES, **settings) as running:
+    with StorageNodes(tmp_path_factory.mktemp("rows"), scheme=request.param, **settings) as running:
         yield running
 
 

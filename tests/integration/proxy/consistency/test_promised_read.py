@@ -6,11 +6,9 @@ from contextlib import contextmanager
 import pytest
 
 from objstore.core.policy import ErasureScheme
-from objstore.http.wsgi.response import page
 from objstore.object.handlers.promise_records import PromiseBatch
 from objstore.peers.exchange import BackendRequest, wait_for_completed
 from objstore.proxy.consistency import conditional_write
-from objstore.proxy.handlers.entry_additions import EntryAddition
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.storage.packed.batch import RecordWrites
@@ -68,17 +66,12 @@ def make_world(tmp_path, scheme, kind, **options):
 
 @pytest.fixture(params=["3x plain", "3x versioned", "2+2 plain", "2+2 versioned"])
 def world(request, tmp_path):
-    yield from make_world(tmp_path, *request.param.split(), stored_format=5)
+    yield from make_world(tmp_path, *request.param.split())
 
 
 @pytest.fixture
 def locked(tmp_path):
-    yield from make_world(tmp_path, "3x", "locked", stored_format=5)
-
-
-@pytest.fixture
-def upgrading(tmp_path):
-    yield from make_world(tmp_path, "3x", "plain", stored_format=4)
+    yield from make_world(tmp_path, "3x", "locked")
 
 
 def test_a_condition_costs_one_record_for_each_member(world):
@@ -113,24 +106,17 @@ def test_the_removal_check_uses_the_same_round(locked):
     assert (messages["record"], messages["HEAD"], messages["PROMISE"]) == (6, 0, 0)
 
 
-def test_the_earlier_stored_format_keeps_the_request_and_the_files(upgrading, monkeypatch):
-    monkeypatch.setattr(
-        conditional_write.ConditionalWrite, "execute", lambda self, fixed, write: self.admit(fixed) and page(503)
-    )
-    with upgrading.object_messages() as messages:
-        assert upgrading.put(CREATE).status == 503
-    assert (messages["PROMISE"], messages["record"], len(upgrading.promise_files())) == (3, 0, 3)
-
-
 @pytest.mark.sampled
 def test_a_change_after_the_first_check_of_if_match_is_noticed(world, monkeypatch):
     etag = world.put(body=b"old").headers["etag"]
 
-    def overtaken(method):
-        return lambda *arguments: world.put(body=b"other") and method(*arguments)
+    admit = conditional_write.PromisedWrite.admit
 
-    for kind, name in ((conditional_write.ConditionalWrite, "admit"), (EntryAddition, "_promised_at_once")):
-        monkeypatch.setattr(kind, name, overtaken(getattr(kind, name)))
+    def overtaken(self):
+        monkeypatch.setattr(conditional_write.PromisedWrite, "admit", admit)
+        return world.put(body=b"other") and admit(self)
+
+    monkeypatch.setattr(conditional_write.PromisedWrite, "admit", overtaken)
     assert (world.put({"if-match": etag}).status, world.get()) == (412, b"other")
 
 
@@ -167,7 +153,7 @@ def test_no_write_has_the_timestamp_of_a_promise_whose_state_is_unknown(world, m
 
 
 def test_an_object_that_only_a_handoff_has_is_not_created_again(tmp_path):
-    for world in make_world(tmp_path, "3x", "plain", stored_format=5):
+    for world in make_world(tmp_path, "3x", "plain"):
         services = world.proxy.app._services
         place = services.object_place(0, "AUTH_a", "bucket", "k")
         (handoff,) = place.order.lending(place.ring, place.partition).nodes

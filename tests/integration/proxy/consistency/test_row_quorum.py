@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from tests.support.storage_nodes import FILES, STRONG, StorageNodes
+from tests.support.storage_nodes import STRONG, StorageNodes
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
 
@@ -15,7 +15,7 @@ LARGE = b"x" * 100_000
 
 @pytest.fixture
 def nodes(tmp_path):
-    with StorageNodes(tmp_path, nodes=4, engine=FILES, **STRONG) as running:
+    with StorageNodes(tmp_path, nodes=4, **STRONG) as running:
         running.proxy().put(CONTAINER)
         yield running
 

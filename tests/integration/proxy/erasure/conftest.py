@@ -108,10 +108,10 @@ class Site:
 
 
 @contextmanager
-def running(directory, data_count, parity_count, *, spare=0, engine=""):
+def running(directory, data_count, parity_count, *, spare=0):
     scheme = ErasureScheme(data_count, parity_count, segment_size=SEGMENT)
     settings = {"consistency": "strong", "error_suppression_limit": "1000"}
-    with StorageNodes(directory, scheme.fragment_count + spare, engine=engine, scheme=scheme, **settings) as nodes:
+    with StorageNodes(directory, scheme.fragment_count + spare, scheme=scheme, **settings) as nodes:
         yield nodes
 
 

@@ -1,4 +1,4 @@
-"""The daemons that work on whole objects also work on an erasure-coded policy, with both engines."""
+"""The daemons that work on whole objects also work on an erasure-coded policy."""
 
 import json
 from contextlib import closing
@@ -29,7 +29,7 @@ BODIES = {"empty": b"", "large": body_of(LARGE), "small": body_of(SMALL)}
 @pytest.fixture(params=["packed", pytest.param("files", marks=pytest.mark.long)])
 def nodes(request, tmp_path):
     write_realms(tmp_path)
-    with running(tmp_path, 2, 2, engine="egg:objstore#packed" if request.param == "packed" else "") as started:
+    with running(tmp_path, 2, 2 if request.param == "packed" else "") as started:
         yield started
 
 

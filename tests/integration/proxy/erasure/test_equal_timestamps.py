@@ -16,7 +16,7 @@ from tests.integration.proxy.erasure.conftest import LARGE, SMALL, body_of
 from tests.support.clock import SimClock
 from tests.support.object_server import FakeBody
 from tests.support.s3_site import S3Site
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 OLD, ONE, OTHER = (body_of(SMALL, seed) for seed in range(3))
 ENABLED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
@@ -220,9 +220,8 @@ def test_the_retry_of_an_import_keeps_the_original_id(site, monkeypatch):
 
 
 @pytest.mark.long
-@pytest.mark.both_formats
 @pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["replicas", "fragments"])
-def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeypatch, scheme, stored_format):
+def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeypatch, scheme):
     handle, repeats = PutHandler.__call__, [1]
 
     def twice(self, request):
@@ -233,7 +232,7 @@ def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeyp
         return handle(self, request)
 
     monkeypatch.setattr(PutHandler, "__call__", twice)
-    with StorageNodes(tmp_path, 4, consistency="strong", scheme=scheme, stored_format=stored_format) as nodes:
+    with StorageNodes(tmp_path, 4, consistency="strong", scheme=scheme) as nodes:
         s3 = S3Site(nodes.proxy())
         bucket = s3.bucket()
         assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
@@ -254,7 +253,7 @@ def test_a_version_that_meets_its_id_on_one_drive_removes_both_writes(tmp_path, 
         return handle(self, request)
 
     monkeypatch.setattr(PutHandler, "__call__", after_another_write)
-    with StorageNodes(tmp_path, 4, engine=FILES, scheme=scheme, post_quorum_timeout="20") as nodes:
+    with StorageNodes(tmp_path, 4, scheme=scheme, post_quorum_timeout="20") as nodes:
         s3 = S3Site(nodes.proxy())
         bucket = s3.bucket()
         assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200

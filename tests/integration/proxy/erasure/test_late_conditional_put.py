@@ -13,8 +13,8 @@ IF_ABSENT = {"If-None-Match": "*"}
 def test_only_one_of_two_creations_succeeds_if_the_first_outlasts_its_promises(site, monkeypatch, size):
     admit, statuses = ConditionalWrite.admit, []
 
-    def admit_and_stall(self, fixed):
-        attempt = admit(self, fixed)
+    def admit_and_stall(self):
+        attempt = admit(self)
         monkeypatch.setattr(ConditionalWrite, "admit", admit)
         monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.0)
         statuses.append(site.new_proxy().put(site.path, IF_ABSENT, body=b"second").status)

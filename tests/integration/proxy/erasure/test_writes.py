@@ -276,22 +276,6 @@ def test_a_slow_client_does_not_change_the_archives(site, monkeypatch):
     assert site.get(without=(0, 1)).body == body
 
 
-def test_a_server_without_commit_gets_its_archive_again(site):
-    def replace_prepared(index, environ):
-        """Swift's server overwrites a prepared archive."""
-        for file in site.files(index) if environ["REQUEST_METHOD"] == "PUT" else ():
-            file.unlink()
-
-    site.nodes.unknown_methods = {"COMMIT"}
-    try:
-        with site.refusing(replace_prepared):
-            assert site.put(NEW).status == 201
-    finally:
-        site.nodes.unknown_methods = set()
-    assert all(site.files(index)[0].name.endswith("#d.data") for index in range(4))
-    assert site.listing() == row_of(NEW)
-
-
 @BOTH_SIZES
 def test_handoffs_count_only_without_strong_consistency(tmp_path, size):
     with running(tmp_path, 2, 2, spare=2) as nodes:
@@ -306,7 +290,7 @@ def test_handoffs_count_only_without_strong_consistency(tmp_path, size):
 
 @pytest.mark.long
 def test_small_writes_of_a_packed_policy_need_no_request(tmp_path):
-    with running(tmp_path, 2, 2, engine="egg:objstore#packed") as nodes:
+    with running(tmp_path, 2, 2) as nodes:
         site = Site(nodes)
 
         def is_batched():

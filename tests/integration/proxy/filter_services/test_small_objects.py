@@ -231,29 +231,11 @@ def test_who_wants_more_than_any_replica_gets_gets(nodes, headers):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("status", [400, 405, 500, 501, 507])
-def test_servers_that_do_not_collect_are_asked_by_gets(nodes, large, status):
+@pytest.mark.parametrize("status", [400, 500, 507])
+def test_servers_that_fail_to_collect_are_asked_by_gets(nodes, large, status):
     with _collects_answered(nodes, page(status)):
         got = site_of(nodes).get(large)
     assert (got.status, got.body) == (200, b"".join(BODIES))
-
-
-def test_a_server_that_does_not_know_it_is_asked_once(nodes, large):
-    site = site_of(nodes)
-    heard = []
-
-    def refuse(environ, start_response):
-        heard.append(environ["PATH_INFO"].split("/")[1])
-        return page(405)(environ, start_response)
-
-    with _collects_answered(nodes, refuse):
-        assert site.get(large).body == b"".join(BODIES)
-        refused = set(heard)
-        assert refused
-        heard.clear()
-        for _ in range(2):
-            assert site.get(large).body == b"".join(BODIES)
-    assert not refused & set(heard)
 
 
 LIES = {

@@ -57,16 +57,14 @@ def test_a_plan_changes_nothing_and_a_move_that_does_not_fit_is_refused(world, m
     assert "needs 50 B and has 10 B free" in refusals(world, bucket)
 
 
-def test_servers_that_are_down_or_of_another_release_refuse_a_move_but_not_its_reversal(world):
+def test_servers_that_are_down_refuse_a_move_but_not_its_reversal(world):
     bucket, running = Bucket(world), Bucket(world).moving()
     world.nodes.refuses = lambda kind, node, environ: (node, environ["REQUEST_METHOD"]) == (1, "PROBE")
-    assert re.search(r"these drives do not respond: 127.0.0.1:\d+/sd1", refusals(world, bucket))
-    world.nodes.refuses, world.nodes.unknown_methods = lambda *_: False, {"PROBE"}
     try:
-        assert "run Swift, which cannot move buckets" in refusals(world, bucket)
+        assert re.search(r"these drives do not respond: 127.0.0.1:\d+/sd1", refusals(world, bucket))
         world.start(running.name, "gold")
     finally:
-        world.nodes.unknown_methods = set()
+        world.nodes.refuses = lambda *_: False
     running.ends_as((b"old", "old"), "gold")
 
 

@@ -5,7 +5,6 @@ import pytest
 from tests.support.events import EventWorld, summary
 
 
-@pytest.mark.swift_format  # The policy silver has the engine files.
 @pytest.mark.long
 @pytest.mark.parametrize("versioning", [None, "Enabled"])
 def test_only_the_changes_of_clients_send_events(nodes, world, versioning):

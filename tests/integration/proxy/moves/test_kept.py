@@ -72,7 +72,6 @@ def test_objects_keep_their_bodies_times_and_metadata(world):
     assert seen["static", "s3", "null"][2] == LARGE * 2
 
 
-@pytest.mark.swift_format
 @pytest.mark.long
 def test_versions_markers_locks_and_uploads_move_with_their_bucket(world):
     s3, bucket = world.s3, "locked"

@@ -9,17 +9,15 @@ from objstore.proxy.entries.promises import KeyPromises
 from objstore.runtime import green
 from objstore.storage.promises import Promise
 from tests.support.moves import MoveWorld
-from tests.support.storage_nodes import PACKED, StorageNodes
-
-pytestmark = pytest.mark.native_format
+from tests.support.storage_nodes import StorageNodes
 
 _ENABLED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 _POLICY = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
 
 
 @pytest.fixture
-def world(tmp_path, stored_format):
-    with StorageNodes(tmp_path, 3, stored_format=stored_format, silver_engine=PACKED) as nodes:
+def world(tmp_path):
+    with StorageNodes(tmp_path, 3) as nodes:
         with closing(MoveWorld(nodes)) as made:
             yield made
 

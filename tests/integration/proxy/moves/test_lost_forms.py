@@ -16,7 +16,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engines import EngineContext, engines_for
 from tests.support.moves import ACCOUNT, MoveWorld
-from tests.support.storage_nodes import PACKED, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 LAYOUTS = {"single": {"nodes": 1}, "replicas": {}, "2+2": {"scheme": ErasureScheme(2, 2)}}
@@ -37,7 +37,7 @@ def quarantine(nodes, bucket, name, version=None):
 @pytest.mark.long_except("single")
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_a_put_or_a_delete_replaces_a_lost_object(tmp_path, layout):
-    with StorageNodes(tmp_path, silver_engine=PACKED, **LAYOUTS[layout]) as nodes, closing(MoveWorld(nodes)) as world:
+    with StorageNodes(tmp_path, **LAYOUTS[layout]) as nodes, closing(MoveWorld(nodes)) as world:
         proxy, path = world.proxy, world.proxy.new_container()
         bucket = path.rpartition("/")[2]
         for name in ("put", "deleted"):
@@ -67,7 +67,7 @@ def upload_in_parts(s3, bucket, key, body):
 @pytest.mark.long_except("single-plain-resting", "single-versioned-moving")
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_every_write_of_s3_replaces_a_lost_object(tmp_path, layout, is_versioned, is_moving):
-    with StorageNodes(tmp_path, silver_engine=PACKED, **LAYOUTS[layout]) as nodes, closing(MoveWorld(nodes)) as world:
+    with StorageNodes(tmp_path, **LAYOUTS[layout]) as nodes, closing(MoveWorld(nodes)) as world:
         s3, bucket, keys = world.s3, world.s3.bucket(), ("put", "parts", "deleted")
         if is_versioned:
             assert s3("PUT", bucket, query={"versioning": ""}, body=VERSIONING).status == 200

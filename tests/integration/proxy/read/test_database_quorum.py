@@ -215,10 +215,3 @@ def test_a_change_waits_only_for_leases_of_other_machines_on_the_same_name(machi
         return not any("x-objstore-leased" in reply.headers for reply in write.replies)
 
     eventually(is_not_delayed, "the lease that a server assumes after its start has expired")
-
-
-@pytest.mark.long
-def test_listings_of_servers_that_do_not_say_what_they_hold(strong_nodes, machines):
-    strong_nodes.unknown_methods |= {"TIMES", "SPREAD"}
-    machines[0].put(f"{CONTAINER}/o", body=b"a")
-    assert names(machines[1]) == ["o"]

@@ -9,7 +9,7 @@ from objstore.object_access.order import Committing
 from objstore.proxy.read import object_quorum
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from tests.support.http import wait_until
-from tests.support.storage_nodes import FILES, PATIENT, STRONG, Away, StorageNodes
+from tests.support.storage_nodes import PATIENT, STRONG, Away, StorageNodes
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
 
@@ -19,7 +19,7 @@ SIZES = pytest.mark.parametrize("size", [3, 100_000], ids=["small", "large"])
 
 @pytest.fixture
 def nodes(tmp_path):
-    with StorageNodes(tmp_path, nodes=4, engine=FILES, **STRONG) as running:
+    with StorageNodes(tmp_path, nodes=4, **STRONG) as running:
         running.proxy().put("/v1/AUTH_a/c")
         yield running
 
@@ -226,17 +226,6 @@ def test_conditions_and_ranges_are_answered_by_what_is_current(nodes, proxy, pri
     with Away(nodes, primaries[0]):
         proxy.put(PATH, body=b"bcd")
     assert {proxy.get(PATH, headers).status for _ in range(12)} == {status}
-
-
-def test_servers_that_do_not_say_how_new_they_are_are_asked_by_head(nodes, proxy, primaries):
-    nodes.unknown_methods |= {"TIMES", "SPREAD"}
-    proxy.put(PATH, body=b"a")
-    with Away(nodes, primaries[0]):
-        proxy.put(PATH, body=b"b")
-    assert several(proxy) == {(200, b"b")}
-    # Each was asked once how new its copy is, and once whether it takes up lines, and is known since.
-    asked = [environ["PATH_INFO"] for environ in nodes.asked("object", "TIMES")]
-    assert asked.count("/") <= len(primaries) and len(asked) <= 2 * len(primaries)
 
 
 @pytest.mark.long

@@ -26,7 +26,7 @@ CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 
 @pytest.fixture
 def nodes(tmp_path):
-    with StorageNodes(tmp_path, nodes=3, engine="egg:objstore#packed", consistency="strong") as running:
+    with StorageNodes(tmp_path, nodes=3, consistency="strong") as running:
         running.proxy().put(CONTAINER)
         yield running
 

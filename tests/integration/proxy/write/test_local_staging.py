@@ -12,7 +12,6 @@ import pytest
 from objstore.core.policy import ErasureScheme
 from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.object.handlers import stage_records
-from objstore.object.handlers.stage_records import StageRecords
 from objstore.proxy.write import local_staging
 from objstore.proxy.write.local_staging import LocalUpload
 from objstore.runtime.checksum import crc32c
@@ -92,15 +91,11 @@ def test_objects_that_end_anywhere_in_a_segment_share_the_same_memory(nodes, off
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("reason", ["an earlier release", "memory out of reach"])
-def test_servers_that_decline_the_record_get_a_stream_and_are_not_asked_again(nodes, monkeypatch, reason):
+def test_servers_that_decline_the_record_get_a_stream_and_are_not_asked_again(nodes, monkeypatch):
     receive, received = LocalUpload.receive, []
     monkeypatch.setattr(LocalUpload, "receive", lambda *given: received.append(1) or receive(*given))
-    if reason == "an earlier release":
-        monkeypatch.setattr(StageRecords, "_stage", lambda self, lane, record: self._commit_others(lane, [record]))
-    else:
-        ways = itertools.chain([lambda *_: None], itertools.repeat(stage_records.read_memory_file))
-        monkeypatch.setattr(stage_records, "read_memory_file", lambda *given: next(ways)(*given))
+    ways = itertools.chain([lambda *_: None], itertools.repeat(stage_records.read_memory_file))
+    monkeypatch.setattr(stage_records, "read_memory_file", lambda *given: next(ways)(*given))
     proxy = connected_proxy(nodes)
     put(proxy)
     put(proxy, body=BODY[::-1])

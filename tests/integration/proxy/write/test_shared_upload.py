@@ -24,7 +24,6 @@ pytestmark = pytest.mark.usefixtures("low_threshold")
 PATH, BLOCK = "/v1/AUTH_a/c/o", 1 << 16
 BODY = random.Random(1).randbytes(20 * BLOCK + 1)
 SCHEMES = {"replicas": None, "fragments": ErasureScheme(2, 2, segment_size=3 * BLOCK)}
-SCHEMES |= {f"{name} with footers": scheme for name, scheme in SCHEMES.items()}
 
 
 @pytest.fixture
@@ -42,8 +41,6 @@ def offered(monkeypatch):
 def nodes(request, tmp_path, offered):
     scheme = SCHEMES[request.param]
     with StorageNodes(tmp_path, nodes=4 if scheme else 3, scheme=scheme, consistency="strong") as running:
-        if request.param.endswith("with footers"):
-            running.unknown_methods.add("STAGE")
         running.proxy().put(PATH.removesuffix("/o"))
         yield running
 

@@ -5,7 +5,7 @@ from hashlib import md5
 
 import pytest
 
-from objstore.core.policy import ErasureScheme, Policy
+from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
 from objstore.http.client import write_channels
 from objstore.object.context import ObjectContext
@@ -101,7 +101,7 @@ def test_a_proxy_without_channels_opens_them_during_the_transfer(nodes, after_st
 
 @pytest.mark.long
 def test_servers_without_a_channel_get_a_request_that_names_the_body(nodes):
-    nodes.unknown_methods.add("WRITES")
+    nodes.decline_write_channels()
     put(nodes.proxy())
     assert (count(nodes, "STAGE"), count(nodes, "PUT"), len(data_files(nodes)), staged_files(nodes)) == (3, 3, 3, [])
 
@@ -113,13 +113,6 @@ def test_a_body_of_unknown_length_is_packed_if_it_is_small(nodes, size):
     assert proxy.put(PATH, TYPE, chunks=iter([BODY[:size]])).status == 201
     assert (proxy.get(PATH).body, listed(proxy)[0][0]) == (BODY[:size], size)
     assert (count(nodes, "STAGE"), len(data_files(nodes)), staged_files(nodes)) == (3, 3 * (size > 10), [])
-
-
-@pytest.mark.long
-def test_servers_of_an_earlier_release_get_a_put_with_footers(nodes):
-    nodes.unknown_methods.add("STAGE")
-    put(connected_proxy(nodes))
-    assert (count(nodes, "PUT"), len(data_files(nodes)), async_pendings(nodes)) == (3, 3, [])
 
 
 @pytest.mark.long
@@ -137,7 +130,7 @@ def test_an_upload_follows_a_write_from_a_clock_that_is_ahead_without_being_sent
 def test_an_attempt_that_one_drive_has_stored_is_repeated_with_a_copy(nodes, after_staging):
     """The first attempt has taken the staged file on the drive that missed the later write."""
     proxy = connected_proxy(nodes)
-    nodes.unknown_methods.add("WRITES")
+    nodes.decline_write_channels()
     other = nodes.proxy()
 
     def delete_on_two():
@@ -192,19 +185,6 @@ def test_a_body_does_not_replace_one_that_has_just_been_stored_with_its_timestam
         proxy.put(CONTAINER)
         assert proxy.put(PATH, {"X-Timestamp": stamp.internal}, body=BODY).status != 201
         assert proxy.get(PATH).body == rival
-
-
-@pytest.mark.long
-def test_servers_that_begin_to_convert_the_policy_store_a_body_that_is_already_staged(
-    nodes, after_staging, monkeypatch
-):
-    def reload():
-        monkeypatch.setattr(Policy, "has_write_batches", False)
-        monkeypatch.setattr(ObjectContext, "staging_engines", property(ObjectContext.staging_engines.func))
-
-    after_staging(reload)
-    put(connected_proxy(nodes))
-    assert (count(nodes, "STAGE"), len(data_files(nodes)), staged_files(nodes)) == (3, 3, [])
 
 
 def test_a_write_whose_staged_bodies_are_gone_stores_nothing(nodes, after_staging):

@@ -24,7 +24,7 @@ from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency.times import primaries_header
 from tests.support.pipeline import make_environ
-from tests.support.storage_nodes import FILES, Away, StorageNodes, eventually
+from tests.support.storage_nodes import Away, StorageNodes, eventually
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
 
@@ -127,7 +127,7 @@ def slow(nodes):
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), engine=FILES, consistency="available") as running:
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), consistency="available") as running:
         yield running
 
 
@@ -237,7 +237,7 @@ class Strong:
 
 @pytest.fixture
 def strong(tmp_path):
-    with StorageNodes(tmp_path, nodes=4, consistency="strong", engine=FILES) as nodes:
+    with StorageNodes(tmp_path, nodes=4, consistency="strong") as nodes:
         yield Strong(nodes)
 
 

@@ -181,6 +181,7 @@ def test_a_server_refuses_channels_behind_a_filter_that_must_see_writes(tmp_path
     )
     app, _ = assembly.build(read_ini(tmp_path / "server.conf"), f"{kind}-server")
     assert call(app, METHOD, "/", {"upgrade": PROTOCOL}).status == status
+    assert (call(app, "STAGE", "/", {}).status != 405) == (kind == "object")
 
 
 @both_modes
