@@ -25,9 +25,7 @@ INFOS = FixedInfos(
     {},
     {
         ("a", "plain"): ContainerInfo(204),
-        ("a", "kept"): ContainerInfo(
-            204, sysmeta={"versions-container": "%00versions%00kept", "versions-enabled": "True"}
-        ),
+        ("a", "kept"): ContainerInfo(204, sysmeta={"objstore-entries": "true", "versions-enabled": "True"}),
         ("a", "stack"): ContainerInfo(204, sysmeta={"versions-location": "v", "versions-mode": "stack"}),
         ("a", "history"): ContainerInfo(204, sysmeta={"versions-location": "%ff", "versions-mode": "history"}),
     },

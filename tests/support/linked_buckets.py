@@ -3,7 +3,7 @@
 import json
 from collections import defaultdict
 from contextlib import closing
-from itertools import count
+from itertools import count, pairwise
 from typing import NamedTuple
 
 from objstore.core.entries import HAS_LINKS, SHARES_BODIES
@@ -11,6 +11,7 @@ from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, quoted, text_of, wsgi_of
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
 from objstore.core.row_etag import joined
+from objstore.core.snapshots import ABSENT, CATALOG_NAME, BucketSnapshot, KeyPins, SnapshotCatalog, plain_state
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import (
     NULL,
@@ -32,6 +33,7 @@ from objstore.object_access.copies import RestoredVersion
 from objstore.object_access.kept_keys import hidden_of
 from objstore.object_access.links import EMPTY_ETAG, SYS_BYTES, SYS_ETAG, SYS_TARGET, row_etags_of, store_link
 from objstore.object_access.order import Exactly
+from objstore.object_access.pins import OF_OBJECT, record_of
 from objstore.object_access.request import RestoreTerms, as_call
 from objstore.object_access.store import Applied, is_gone, written_time
 from objstore.object_access.terms import WriteTerms
@@ -103,8 +105,8 @@ class LinkWriter:
 
         InternalClient(app, "test").request("HEAD", f"/v1/{account}/{bucket}", facts=as_call(admit)).discard()
         self.bucket = ClientPath("v1", account, bucket)
-        policy = {POLICY_INDEX: str(self.store.info(self.bucket).policy_index)}
-        assert self.store.to_container("PUT", hidden_of(self.bucket), policy).is_success
+        self._policy = {POLICY_INDEX: str(self.store.info(self.bucket).policy_index)}
+        assert self.store.to_container("PUT", hidden_of(self.bucket), self._policy).is_success
 
     def path(self, key):
         return self.bucket._replace(obj=key)
@@ -141,11 +143,10 @@ class LinkWriter:
     def restore(self, key, source):
         """Adds a version that shares the body of an earlier one."""
         at, found = self.store.clock.now(), self.store.open(version_of(self.path(key), source))
+        shared = RestoredVersion(found.response, source, source, RestoreTerms(None, False, None, False))
         assert self.store.set_sysmeta(self.bucket, {SHARES_BODIES: "true"})
         with closing(found.response):
-            self._add(
-                key, at, RestoredVersion(found.response, source, source, RestoreTerms(None, False, None, False)), {}
-            )
+            self._add(key, at, shared, {})
         self.link(key, at, follow_up_timestamp(at))
         return at
 
@@ -164,6 +165,17 @@ class LinkWriter:
 
     def remove(self, key, at):
         assert is_gone(self.store.delete(version_of(self.path(key), at)))
+
+    def add_snapshots(self, catalog, pins):
+        """Stores a catalog, and the KeyPins of each key."""
+        name = record_of(self.bucket)._replace(obj=CATALOG_NAME)
+        assert self.store.to_container("PUT", name, self._policy).is_success
+        records = {record_of(self.path(key)): {"content-type": each.dump()} for key, each in pins.items()}
+        records[name] = {OF_OBJECT + item: value for item, value in catalog.pieces().items()}
+        for path, headers in records.items():
+            assert isinstance(self.store.write(path, EmptyRecord(headers)), Applied)
+        for container in (self.bucket, hidden_of(self.bucket)):
+            assert self.store.set_sysmeta(container, catalog.pieces(), Timestamp(catalog.stamp_ticks))
 
     def finish(self, sysmeta=()):
         """`sysmeta` has further settings of the bucket."""
@@ -206,6 +218,7 @@ class LinkedBucket(VersionedBucket):
         super().__init__(s3, name)
         self.links, self.is_suspended = None, False
         self._history, self._current, self._plain = defaultdict(list), {}, set()
+        self._snapshots = {}
 
     def with_links(self):
         self.links = LinkWriter(self.s3.swift.app, "AUTH_a", self.name)
@@ -216,6 +229,8 @@ class LinkedBucket(VersionedBucket):
     def leave(self, sysmeta=()):
         """Leaves the bucket as the upgrade finds it."""
         if self.links is not None:
+            if self._snapshots:
+                self._store_snapshots()
             self.links.finish(sysmeta)
         self.links = None
         return self
@@ -264,6 +279,9 @@ class LinkedBucket(VersionedBucket):
         status, headers, body = source.seen
         return self._note(key, _Planted(at.normal, at, at, (status, headers | {"last-modified": at.http_date}, body)))
 
+    def snapshot(self, name):
+        self._snapshots[name] = self._states()
+
     def planted_ids(self):
         """Returns what swift_ids() would return before the upgrade."""
         return {
@@ -287,6 +305,27 @@ class LinkedBucket(VersionedBucket):
             if current is not None and current.seen:
                 objects.append((name, current.seen[1].get("etag"), str(len(current.seen[2]))))
         return versions, objects, shown
+
+    def _states(self):
+        shown = {key: each for key, each in self._current.items() if each is not None and each.seen}
+        return {
+            key: plain_state(each.written.normal) if key in self._plain else each.at.normal
+            for key, each in shown.items()
+        }
+
+    def _store_snapshots(self):
+        """Snapshots of links have no seals. Each key that has changed since one has a pin for it."""
+        now, last, pins = self.links.store.clock.now(), self._states(), {}
+        snapshots = [
+            BucketSnapshot(name, epoch, int(now.seconds), is_ready=True)
+            for epoch, name in enumerate(self._snapshots, 1)
+        ]
+        for key in self._history:
+            states = [each.get(key, ABSENT) for each in (*self._snapshots.values(), last)]
+            changes = [(epoch, old) for epoch, (old, new) in enumerate(pairwise(states), 1) if old != new]
+            if changes:
+                pins[text_of(key)] = KeyPins(tuple(changes))
+        self.links.add_snapshots(SnapshotCatalog(len(snapshots), now.ticks, tuple(snapshots)), pins)
 
     def _seen(self, key, headers=()):
         keys = {name: value for name, value in dict(headers).items() if "customer" in name}

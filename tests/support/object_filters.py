@@ -34,10 +34,9 @@ class FilteredClient(ProxyClient):
         self.seen = []
         settings, problems = SloSettings.from_pairs(slo_settings)
         assert not problems
-        own_policies = proxy.app._services.batched_policies if hasattr(proxy.app, "_services") else ()
         app = Symlink(inside(self._below(proxy.app)), SymlinkSettings())
         limits = Limits(container_listing_limit=page_rows)
-        app = VersionedWrites(app, VersionedWritesSettings(), limits, own_policies=own_policies)
+        app = VersionedWrites(app, VersionedWritesSettings(), limits)
         app = CopyFilter(Slo(Dlo(app, DloSettings(), page_rows), settings), Limits())
         super().__init__(proxy.app.at_the_edge(outside(app)))
 

@@ -1,12 +1,9 @@
 """Buckets that exchange versions through the real source, client, route and merge, in one process."""
 
 import os
-from contextlib import ExitStack, contextmanager
 from functools import partial
 from urllib.parse import quote, unquote, urlsplit
 from xml.etree.ElementTree import fromstring
-
-import pytest
 
 from objstore.client.account import Account
 from objstore.client.login import ExistingToken
@@ -17,30 +14,9 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.object_layer.replicas.source import LocalSource
 from tests.support.both_apis import HOST, Site
 from tests.support.encryption import encrypting
-from tests.support.storage_nodes import StorageNodes
 
 OWNER = "main:owner"
-_MIXED = (("swift", "native"), ("native", "swift"))
-FORMAT_PAIRS = ["swift", "native", *(pytest.param(f"{a} to {b}", marks=pytest.mark.long) for a, b in _MIXED)]
-"""The formats of versions at a source and its destination. See formats_of()."""
-only_swift_format = pytest.mark.parametrize("formats", ["swift"])
 WRITES = ("PUT", "POST", "DELETE")
-
-
-def formats_of(pair):
-    """Returns the values of stored_format for the source and the destination of one of FORMAT_PAIRS."""
-    words = pair.split()
-    return [5 if each == "native" else 4 for each in (words[0], words[-1])]
-
-
-@contextmanager
-def nodes_by_format(tmp_path_factory, **options):
-    """Yields a StorageNodes for each value of stored_format."""
-    with ExitStack() as stack:
-        yield {
-            each: stack.enter_context(StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=each, **options))
-            for each in (4, 5)
-        }
 
 
 def site_with_own_secrets(proxy, **settings):

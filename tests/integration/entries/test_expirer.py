@@ -17,7 +17,7 @@ long = pytest.mark.long
 
 @pytest.fixture
 def nodes(tmp_path):
-    with StorageNodes(tmp_path, stored_format=5) as running:
+    with StorageNodes(tmp_path) as running:
         yield running
 
 

@@ -13,7 +13,8 @@ from objstore.proxy.handlers.stub_bodies import ClassBodies
 from tests.integration.account.passes import test_reap
 from tests.integration.container.passes.test_reconcile import Misplacement
 from tests.support.cluster import objstore
-from tests.support.entries import VersionedBucket
+from tests.support.linked_buckets import LinkedBucket
+from tests.support.object_filters import fails
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT
 from tests.support.sharder import ShardWorld
@@ -29,7 +30,7 @@ CURRENT = {"k": b"first", "cold": b"cold", "dir": b"file", "null": b"later", "st
 @pytest.fixture
 def nodes(tmp_path):
     (tmp_path / "nodes").mkdir()
-    with StorageNodes(tmp_path / "nodes", stored_format=5, classes=CLASSES) as running:
+    with StorageNodes(tmp_path / "nodes", classes=CLASSES) as running:
         yield running
 
 
@@ -111,12 +112,12 @@ def test_rescue_needs_no_databases_to_find_the_current_entries(nodes, world, tmp
     ]
 
 
-def test_rescue_copies_a_version_once_if_a_conversion_has_left_both_formats(nodes, tmp_path, monkeypatch):
-    bucket, out = VersionedBucket(S3Site(nodes.proxy())).set_versioning(is_native=False), tmp_path / "out"
+def test_rescue_copies_a_version_once_if_the_upgrade_has_left_both_forms(nodes, tmp_path):
+    bucket, out = LinkedBucket(S3Site(nodes.proxy())).with_links(), tmp_path / "out"
     old = bucket.put("k", b"old")
     bucket.put("k", b"new")
-    monkeypatch.setattr("objstore.object_layer.conversion.to_native.remove_old", lambda *arguments: [])
-    assert bucket.swift("POST", query="convert-versions=native").status == 200
+    bucket.s3.swift.faults.append(fails("DELETE", "\0versions\0"))
+    assert [*bucket.upgrade()] == ["k"]
     drives = [nodes.device_root(node) / f"sd{node}" for node in range(nodes.node_count)]
     code, output, _ = objstore("rescue", out, "--versions", "--drives", *drives)
     assert (code, ".renamed" in output) == (0, False)

@@ -3,7 +3,6 @@
 import pytest
 
 from objstore.authz.iam.service import IdentitiesUnavailable
-from objstore.core.stored_formats import CHECKSUMS_FORMAT
 from objstore.proxy.identities.cache import LEASE_S
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from tests.s3.signing import Signer
@@ -53,13 +52,12 @@ def test_invented_keys_cause_no_request_and_revoked_ones_a_bounded_number(nodes,
 
 
 def test_an_account_without_iam_never_reads_a_directory(nodes, iam):
-    """In earlier formats it is read once before the account exists, because that may have vanished."""
     iam.user()
     site = OtherNode(nodes, users={"user_plain_owner": "secret .admin"})
     for method, target in (("PUT", "/plain"), ("PUT", "/plain/a"), ("GET", "/plain/a"), ("GET", "/")):
         assert site.s3("plain:owner", method, target).status == 200
         site.clock.advance(5)
-    assert directory_requests(nodes, "plain") == (0 if nodes.stored_format >= CHECKSUMS_FORMAT else 1)
+    assert directory_requests(nodes, "plain") == 0
 
 
 def test_an_unreadable_directory_stops_only_the_users_who_have_policies(nodes, iam, bucket, monkeypatch):

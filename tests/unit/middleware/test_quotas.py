@@ -205,7 +205,7 @@ def test_an_upload_of_unknown_length_may_send_what_is_left(ask, infos, size):
 
 TIGHT = {"quota-bytes": "100", "quota-count": "9"}
 KEEPING = [
-    {"sysmeta": {"versions-enabled": "True", "versions-container": "%00versions%00c"}},
+    {"sysmeta": {"versions-enabled": "True", "objstore-entries": "true"}},
     {"sysmeta": {"versions-location": "v", "versions-mode": "stack"}},
     {"sysmeta": {"versions-location": "v", "versions-mode": "history"}},
     {"versions": "v"},
@@ -236,8 +236,8 @@ def test_an_object_kept_as_a_version_frees_no_quota(kind):
     ("meta", "status"),
     [({"quota-bytes": "121"}, 200), ({"quota-bytes": "120"}, 413), ({"quota-count": "13"}, 200), (TIGHT, 413)],
 )
-def test_versions_count(meta, status):
-    infos = container(meta, sysmeta={"versions-container": "%00versions%00c"})
+def test_the_versions_of_kept_keys_count(meta, status):
+    infos = container(meta, sysmeta={"objstore-entries": "true", "objstore-kept-keys": "true"})
     infos.containers["a", "\0versions\0c"] = ContainerInfo(204, bytes_used=30, object_count=12)
     assert to_container(infos, body=b"x").status == status
 

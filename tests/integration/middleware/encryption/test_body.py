@@ -7,7 +7,7 @@ import pytest
 from objstore.middleware.encryption.body import BUFFER_BYTES, DecryptingBody
 from objstore.middleware.encryption.crypto import KeyStream
 from tests.support.http import running_server
-from tests.support.storage_nodes import FILES, StorageNodes, eventually
+from tests.support.storage_nodes import StorageNodes, eventually
 
 KEY, IV = bytes(range(32)), bytes(16)
 PLAIN = os.urandom(BUFFER_BYTES * 2 + 777)
@@ -81,12 +81,13 @@ def test_bytes_that_are_missing_are_an_error_never_a_shorter_body(body, way, tmp
         DecryptingBody(Short(None), KeyStream(KEY, IV)).transfer(KeepingSink())
 
 
+@pytest.mark.usefixtures("low_threshold")
 def test_a_large_object_goes_on_from_another_replica_in_mid_body(tmp_path):
     from tests.support.encryption import encrypting
     from tests.support.storage_nodes import ProxyClient
 
     size = 8 << 20
-    with StorageNodes(tmp_path, nodes=3, engine=FILES, consistency="available") as nodes:
+    with StorageNodes(tmp_path, nodes=3, consistency="available") as nodes:
         client = ProxyClient(encrypting(nodes.proxy().app))
         client.put("/v1/AUTH_a/c")
         body = os.urandom(size)

@@ -8,7 +8,7 @@ from tests.support.storage_nodes import StorageNodes
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=6) as running:
+    with StorageNodes(tmp_path_factory.mktemp("nodes")) as running:
         yield running
 
 

@@ -6,15 +6,14 @@ from functools import partial
 import pytest
 
 from objstore.core.errors import BadRequest, DomainError
-from objstore.migrate.versions import convert_versions, give_up_version
+from objstore.core.snapshots import alias_of
+from objstore.migrate.versions import give_up_version
 from tests.integration.container.passes.copier.test_same_versions import Pair
 from tests.integration.object.passes.test_expire import Expiry
-from tests.integration.s3.test_snapshots import Bucket
-from tests.support.both_apis import Site
 from tests.support.damaged_nodes import lose_object
 from tests.support.encryption import encrypting
 from tests.support.lifecycle import LifecycleWorld, expire, noncurrent, rule
-from tests.support.linked_buckets import TAGS, LinkedBucket, refusing_copies, with_links
+from tests.support.linked_buckets import TAGS, LinkedBucket, LinkWriter, refusing_copies
 from tests.support.object_filters import FilteredClient, fails
 from tests.support.replicas import site_with_own_secrets
 from tests.support.s3_site import S3Site
@@ -37,8 +36,8 @@ class Damaged(LinkedBucket):
         for key in ("a", "d/j", "d/k", "d/k-", "z"):
             self.put(key, b"old")
         self.put("d/k", b"new")
-        self.ids = {body.decode(): id_ for (key, id_), body in self.swift_ids().items() if key == "d/k"}
-        self.listed, self.old = self.objects(), [name for name in self.old_names() if name.startswith("\0d/k\0")]
+        self.ids = {body.decode(): id_ for (key, id_), body in self.planted_ids().items() if key == "d/k"}
+        self.listed, self.old = self.expected()[1], [name for name in self.old_names() if name.startswith("\0d/k\0")]
         lose_object(nodes, self.old_path("d/k", self.ids[lost]))
         self.kept = self.upgrade()
 
@@ -130,7 +129,7 @@ def test_a_bucket_whose_only_key_is_kept_and_deleted_is_not_empty(nodes):
 @pytest.mark.long_except("new")
 @pytest.mark.parametrize("lost", ["null", "old", "new"])
 def test_a_key_is_converted_once_its_loss_is_accepted(tmp_path, lost):
-    with StorageNodes(tmp_path, stored_format=6) as nodes:
+    with StorageNodes(tmp_path) as nodes:
         bucket = Damaged(nodes, S3Site(nodes.proxy()), lost)
         assert ([*bucket.kept], bucket.objects()) == (["d/k"], bucket.listed)
         rows = json.loads(bucket.swift("GET", query="format=json&prefix=d/k&limit=1").body)
@@ -155,7 +154,7 @@ def test_a_key_is_converted_once_its_secret_is_back(nodes, inside):
     bucket.put("secret", b"x", by_store)
     bucket.put("empty", b"", by_store | {"x-amz-meta-a": "b"})
     bucket.put("plain", b"y")
-    before = bucket.observed()
+    before = bucket.expected()
     assert [*bucket.upgrade(FilteredClient(nodes.proxy(), inside=inside))] == ["empty", "secret"]
     assert (bucket.read("secret"), bucket.read("plain"), bucket.objects()) == (503, b"y", before[1])
     assert bucket.upgrade() == {}
@@ -166,10 +165,14 @@ def test_a_key_is_converted_once_its_secret_is_back(nodes, inside):
 def test_a_version_whose_secret_is_gone_can_be_given_up(nodes, s3, gone):
     with_secret = S3Site(nodes.proxy(), inside=lambda app: encrypting(app, {"gone": bytes(32)}, "gone"))
     bucket, (other,) = LinkedBucket(s3).with_links(), {"old", "new"} - {gone}
-    ids = {
-        each: LinkedBucket(with_secret if each == gone else s3, bucket.name).put("k", each.encode())
+    writers = {
+        each: LinkWriter((with_secret if each == gone else s3).swift.app, "AUTH_a", bucket.name)
         for each in ("old", "new")
     }
+    ids = {}
+    for each, writer in writers.items():
+        LinkedBucket(with_secret if each == gone else s3, bucket.name).put("k", each.encode())
+        ids[each] = writer.add_version("k").normal
     give_up = partial(give_up_version, s3.swift.app, "AUTH_a", bucket.name, "k")
     assert ids[gone] in bucket.upgrade()["k"]
     for refused in (ids[other], "null", "1000000000.00000"):
@@ -181,7 +184,7 @@ def test_a_version_whose_secret_is_gone_can_be_given_up(nodes, s3, gone):
 
 
 def test_only_an_unavailable_bucket_raises(nodes, s3):
-    bucket = LinkedBucket(s3).with_links()
+    bucket = LinkedBucket(s3).with_links().leave()
     s3.swift.faults.append(fails("POST", bucket.name))
     with pytest.raises(DomainError):
         bucket.upgrade()
@@ -199,14 +202,15 @@ def test_a_bucket_without_kept_keys_does_not_look_for_them(nodes, s3):
 
 @pytest.mark.long
 def test_lifecycle_rules_and_the_check_remove_nothing_of_the_key(tmp_path):
-    with StorageNodes(tmp_path, stored_format=6) as nodes:
+    with StorageNodes(tmp_path) as nodes:
         world = LifecycleWorld(nodes)
         bucket = LinkedBucket(world.s3).with_links()
         upload = Upload(world.s3, bucket.name, "k")
-        assert (upload.put(1, b"part").status, upload.complete().status) == (200, 200)
+        assert upload.put(1, b"part").status == 200
+        bucket.plant("k", upload.complete)
         for key in "akkaz":
             bucket.put(key, b"x")
-        before = {name: found for name, found in bucket.observed()[2].items() if name[0] == "k"}
+        before = {name: found for name, found in bucket.expected()[2].items() if name[0] == "k"}
         assert [*bucket.upgrade(refusing_copies(nodes, "k", after=2))] == ["k"]
         world.set_rules(bucket.name, rule(expire(1) + noncurrent(1)))
         for days in (3, 6, 9):
@@ -219,9 +223,9 @@ def test_lifecycle_rules_and_the_check_remove_nothing_of_the_key(tmp_path):
 
 @pytest.mark.long
 def test_the_expirer_waits_for_the_key(tmp_path):
-    with StorageNodes(tmp_path, stored_format=6) as nodes:
+    with StorageNodes(tmp_path) as nodes:
         expiry, bucket = Expiry(nodes), LinkedBucket(S3Site(nodes.proxy())).with_links()
-        assert bucket.swift("PUT", "k", headers={"x-delete-at": str(expiry.at)}, body=b"x").status == 201
+        bucket.plant("k", lambda: bucket.swift("PUT", "k", headers={"x-delete-at": str(expiry.at)}, body=b"x"))
         expiry.wait_for_queue()
         assert [*bucket.upgrade(refusing_copies(nodes, "k"))] == ["k"]
         assert "success" not in expiry.run() and len(bucket.objects()) == 1
@@ -230,19 +234,25 @@ def test_the_expirer_waits_for_the_key(tmp_path):
         eventually(lambda: expiry.run() is not None and bucket.read("k") == 404, "the key has expired")
 
 
+def put_and_copy(pair, body):
+    pair.put(body)
+    eventually(lambda: pair.world.copy(after_s=3) is not None and pair.there.content() == body, "it has arrived")
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("is_kept", [False, True])
 def test_replication_sends_what_was_unsent_and_no_deletion_of_the_upgrade(tmp_path, nodes, is_kept):
-    with StorageNodes(tmp_path, nodes=3, stored_format=6) as own:
+    with StorageNodes(tmp_path, nodes=3) as own:
         pair = Pair(own, site_with_own_secrets(nodes.proxy(), min_segment_size="1"))
         world, bucket = pair.world, LinkedBucket(pair.world.s3, pair.world.name)
         pair.put(b"null")
+        pair.replicate()
         bucket.with_links()
         pair.there.set_versioning("Enabled")
-        removed, _ = pair.put(b"removed"), pair.put(b"kept")
-        pair.replicate()
-        world.delete("k", versionId=removed)
-        pair.put(b"unsent")
+        # The destination keeps each state of a source without versioning, and gives it its time as its id.
+        removed, _ = (bucket.plant("k", partial(put_and_copy, pair, body)) for body in (b"removed", b"kept"))
+        bucket.delete("k", removed)
+        bucket.put("k", b"unsent")
         if is_kept:
             assert [*bucket.upgrade(refusing_copies(own, "k", after=1))] == ["k"]
             bucket.put("other", b"x")
@@ -254,37 +264,40 @@ def test_replication_sends_what_was_unsent_and_no_deletion_of_the_upgrade(tmp_pa
         assert pair.settled() == [b"unsent", b"kept", b"null"]
 
 
+def contents(bucket, snapshot):
+    """Returns the body of each listed key, after comparing it with the listing."""
+    alias = LinkedBucket(bucket.s3, alias_of(bucket.name, snapshot))
+    replies = {key: alias("GET", key) for key, *_ in alias.objects()}
+    assert [(key, each.headers["etag"], str(len(each.body))) for key, each in replies.items()] == alias.objects()
+    return {key: each.body for key, each in replies.items()}
+
+
 @pytest.mark.long_except("False")
 @pytest.mark.parametrize("is_kept", [False, True])
 def test_snapshots_keep_their_contents(nodes, is_kept):
-    bucket = Bucket(Site(nodes.proxy()), is_versioned=False)
+    bucket = LinkedBucket(S3Site(nodes.proxy()))
     for key in ("k", "plain", "promoted"):
         bucket.put(key, b"null")
-        assert bucket("PUT", f"/{key}?tagging", TAGS).status == 200
-    with with_links():
-        bucket.set_versioning("Enabled")
-    assert bucket("DELETE", f"/promoted?versionId={bucket.put('promoted', b'x')}").status == 204
+        assert bucket("PUT", key, "tagging", body=TAGS).status == 200
+    bucket.with_links().delete("promoted", bucket.put("promoted", b"x"))
     bucket.snapshot("first")
     for key in ("k", "later", "deleted"):
         bucket.put(key, b"second")
-    assert bucket("DELETE", "/deleted").status == 204
+    bucket.delete("deleted")
     bucket.snapshot("second")
     bucket.put("k", b"third")
     bucket.put("promoted", b"third")
-    expected = {name: bucket.contents(name) for name in ("first", "second")}
-
-    def upgrade(client):
-        return [each.key for each in convert_versions(client.app, "AUTH_main", bucket.name, lambda *_: None)]
-
+    expected = {"first": dict.fromkeys(("k", "plain", "promoted"), b"null")}
+    expected["second"] = expected["first"] | {"k": b"second", "later": b"second"}
     if is_kept:
-        assert upgrade(refusing_copies(nodes, "k")) == ["k"]
-        bucket.snapshot("while-kept")
+        assert [*bucket.upgrade(refusing_copies(nodes, "k"))] == ["k"]
+        assert bucket("PUT", None, "snapshots&name=while-kept").status == 200
         expected["while-kept"] = expected["second"] | {"k": b"third", "promoted": b"third"}
-        for name in expected:
-            assert is_refused(bucket("GET", "/k", at=name)) and is_refused(bucket("GET", "?list-type=2", at=name))
-            assert bucket("GET", "/plain", at=name).body == b"null"
-    assert upgrade(FilteredClient(nodes.proxy())) == []
-    assert bucket("GET", "?versions&prefix=k").texts("Key") == ["k"] * 3
+        for alias in (LinkedBucket(bucket.s3, alias_of(bucket.name, name)) for name in expected):
+            assert is_refused(alias("GET", "k")) and is_refused(alias("GET", None, "list-type=2"))
+            assert alias.read("plain") == b"null"
+    assert bucket.upgrade() == {}
+    assert [each[0] for each in bucket.versions("prefix=k")] == ["k"] * 3
     for key in ("k", "plain", "promoted", "later", "deleted"):
         bucket.put(key, b"after the upgrade")
-    assert {name: bucket.contents(name) for name in expected} == expected
+    assert {name: contents(bucket, name) for name in expected} == expected

@@ -28,34 +28,14 @@ def test_a_link_is_followed_whatever_its_own_answer_is(status):
     assert (reply.status, reply.body) == (200, b"hello")
 
 
-def test_links_of_the_system_do_not_count_but_end_somewhere():
-    stored = {f"/v1/a/c/{n}": link(f"c/{n + 1}", symloop_extend="true") for n in range(5)}
-    stored["/v1/a/c/5"] = Response(200, DATA, b"hello")
-    assert follow(stored, "/v1/a/c/0")[1].status == 200
-    stored["/v1/a/c/5"] = link("c/0", symloop_extend="true")
-    app, reply = follow(stored, "/v1/a/c/0")
-    assert reply.status == 409 and len(app.seen) < 20
-
-
 def test_who_was_let_through_to_the_link_is_asked_again_at_the_target():
     app, _ = follow({"/v1/a/c/l": link("c/o")}, **{keys.AUTHORIZE_OVERRIDE: True})
     assert keys.AUTHORIZE_OVERRIDE in app.seen[0] and keys.AUTHORIZE_OVERRIDE not in app.seen[1]
 
 
-@pytest.mark.parametrize(
-    ("target", "sysmeta", "is_let_through"),
-    [
-        ("%00versions%00c/%00l%001", {"allow_reserved_names": "true"}, True),
-        ("%00versions%00c/%00l%001", {}, False),
-        ("%00versions%00other/%00l%001", {"allow_reserved_names": "true"}, False),
-        ("%00versions%00c/%00l%001", {"allow_reserved_names": "true", "symlink_target_account": "b"}, False),
-        ("c/o", {"allow_reserved_names": "true"}, False),
-    ],
-)
-def test_only_a_link_to_a_version_of_the_same_container_opens_it(target, sysmeta, is_let_through):
-    app, _ = follow({"/v1/a/c/l": link(target, **sysmeta)})
-    assert bool(app.last.get(keys.AUTHORIZE_OVERRIDE)) is is_let_through
-    assert ("HTTP_X_BACKEND_ALLOW_RESERVED_NAMES" in app.last) is ("allow_reserved_names" in sysmeta)
+def test_no_link_opens_a_hidden_container():
+    app, _ = follow({"/v1/a/c/l": link("%00versions%00c/%00l%001", allow_reserved_names="true")})
+    assert not app.last.keys() & {keys.AUTHORIZE_OVERRIDE, "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"}
 
 
 def test_the_clients_own_headers_go_along():

@@ -1,7 +1,7 @@
 import pytest
 
 from tests.support.copier import CopierWorld
-from tests.support.replicas import FORMAT_PAIRS, nodes_by_format, site_with_own_secrets
+from tests.support.replicas import site_with_own_secrets
 from tests.support.storage_nodes import StorageNodes
 
 
@@ -13,22 +13,10 @@ def own_nodes(tmp_path_factory):
 
 
 @pytest.fixture(scope="package")
-def sources(tmp_path_factory):
-    """The same for each value of stored_format."""
-    with nodes_by_format(tmp_path_factory, nodes=3) as found:
-        yield found
-
-
-@pytest.fixture(scope="package")
-def sites(tmp_path_factory):
-    """Destinations, by the value of stored_format."""
-    with nodes_by_format(tmp_path_factory, nodes=3) as found:
-        yield {each: site_with_own_secrets(nodes.proxy(), min_segment_size="1") for each, nodes in found.items()}
-
-
-@pytest.fixture(params=FORMAT_PAIRS)
-def formats(request):
-    return request.param
+def site(tmp_path_factory):
+    """A real destination."""
+    with StorageNodes(tmp_path_factory.mktemp("destination"), nodes=3) as nodes:
+        yield site_with_own_secrets(nodes.proxy(), min_segment_size="1")
 
 
 @pytest.fixture

@@ -1,10 +1,9 @@
-"""What only a source in the native format of versions does, and what a conversion must not change."""
+"""What the expiry of a version and the deletions of the Swift API do at a destination."""
 
 import time
 
 import pytest
 
-from objstore.core.format_conversion import CONVERT
 from tests.integration.container.passes.copier.test_same_versions import Pair
 from tests.integration.object.passes.test_expire import Expiry
 from tests.support.copier import CopierWorld
@@ -12,18 +11,8 @@ from tests.support.storage_nodes import StorageNodes
 
 
 @pytest.fixture
-def pair(sources, sites):
-    return Pair(sources[5], sites[5])
-
-
-def convert(world, wanted):
-    path = f"/v1/AUTH_a/{world.name}"
-    for _ in range(5):
-        answer = world.s3.swift.request("POST", path, query=f"{CONVERT}={wanted}")
-        assert answer.status == 200, answer
-        if b'"converting_to": null' in answer.body:
-            return
-    pytest.fail("the conversion has not ended")
+def pair(own_nodes, site):
+    return Pair(own_nodes, site)
 
 
 def test_the_expiry_time_of_a_version_stays_in_its_own_cluster(pair):
@@ -44,9 +33,9 @@ def test_the_expiry_time_of_a_version_stays_in_its_own_cluster(pair):
 
 
 @pytest.mark.parametrize(("is_site", "status"), [(True, 404), (False, 200)], ids=["site", "other destination"])
-def test_a_version_also_expires_at_a_second_site(sites, tmp_path, is_site, status):
+def test_a_version_also_expires_at_a_second_site(site, tmp_path, is_site, status):
     with StorageNodes(tmp_path) as nodes:
-        expiry, pair, events = Expiry(nodes), Pair(nodes, sites[5]), []
+        expiry, pair, events = Expiry(nodes), Pair(nodes, site), []
         pair.enable_versioning()
         pair.replicate(is_site=is_site)
         assert pair.world.s3.swift.put(pair.path, {"x-delete-at": str(expiry.at)}, body=b"body").status == 201
@@ -62,8 +51,8 @@ def test_a_version_also_expires_at_a_second_site(sites, tmp_path, is_site, statu
         assert (here.status, there.status) == (404, status)
 
 
-def test_an_existing_version_is_not_sent_because_the_store_has_renewed_its_row(sources):
-    world = CopierWorld(sources[5], "Enabled")
+def test_an_existing_version_is_not_sent_because_the_store_has_renewed_its_row(own_nodes):
+    world = CopierWorld(own_nodes, "Enabled")
     world.write("k")
     assert world.s3.swift.delete(f"/v1/AUTH_a/{world.name}/k", query="version-id=null").status == 204
     world.replicate(world.rule())
@@ -72,38 +61,6 @@ def test_an_existing_version_is_not_sent_because_the_store_has_renewed_its_row(s
     world.delete("k", versionId=world.versions(world.name)[0])  # The hidden version becomes current again.
 
     assert world.copy() == [("k", "removal")]
-
-
-@pytest.mark.parametrize("formats", ["swift", pytest.param("native", marks=pytest.mark.long)])
-def test_a_conversion_sends_no_deletion_of_its_own_and_loses_none(pair, formats, monkeypatch):
-    monkeypatch.setattr("objstore.object_layer.conversion.steps.DRAIN_S", 0.0)
-    pair.put(b"null")
-    pair.enable_versioning()
-    pair.put(b"removed"), pair.put(b"kept")
-    if formats == "native":
-        convert(pair.world, "swift")
-    pair.replicate()
-    pair.world.delete("k", versionId=pair.world.versions(pair.world.name)[1])
-    pair.world.delete("k", versionId="null")
-    pair.put(b"unsent")
-
-    convert(pair.world, formats)
-
-    assert pair.settled() == [b"unsent", b"kept"]
-
-
-@pytest.mark.long
-def test_a_conversion_does_not_send_the_versions_from_before_the_rule(sources, monkeypatch):
-    monkeypatch.setattr("objstore.object_layer.conversion.steps.DRAIN_S", 0.0)
-    world = CopierWorld(sources[5])
-    world.write("k", "deleted")
-    world.set_versioning(world.name, "Enabled")
-    world.write("k", "deleted")
-    world.delete("deleted", versionId="null")
-    world.replicate(world.rule())
-    for wanted in ("swift", "native"):
-        convert(world, wanted)
-        assert world.copy() == [] and world.status().pending_count == 0
 
 
 def hide(pair, how):

@@ -6,7 +6,6 @@ import shutil
 import time
 from contextlib import closing
 from dataclasses import replace
-from functools import partial
 
 import pytest
 
@@ -17,10 +16,6 @@ from objstore.core.timestamp import ZERO, Timestamp
 from objstore.db.container.broker import KIND
 from objstore.db.database import Databases
 from objstore.db.maintenance.reclaim import reclaim
-from objstore.http.wsgi.response import page
-from objstore.http.wsgi.subrequest import call
-from objstore.object_access.store import InDoubt
-from objstore.object_layer.versions.key import KeyVersions
 from objstore.peers.node_client import NodeClient
 from objstore.replication.buckets.state import ACCOUNT as STATE_ACCOUNT
 from objstore.replication.buckets.state import REGISTRY_PATH, ReplicationState
@@ -28,7 +23,7 @@ from objstore.runtime.disk.sql import Connection
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.row_feed import ALL_LANES, FEED, LARGE_BYTES
-from tests.support.copier import ACCOUNT, CopierWorld
+from tests.support.copier import ACCOUNT
 from tests.support.database_replicas import Replicas
 from tests.support.lifecycle import expire, rule, tag
 from tests.support.live_databases import when_unlocked
@@ -256,32 +251,6 @@ def test_a_failed_object_blocks_no_other_and_holds_the_recovery_point(world):
     assert world.copy() == []
     assert world.copy(world.new_daemon("n0"), after_s=flow.RETRY_MAX_S) == objects("bad")
     assert world.status().recovery_point_s > started_s and version_status(world, "bad") == COMPLETED
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("is_linked_later", [False, True])
-def test_a_version_without_its_link_is_no_failure_and_does_not_hold_the_recovery_point(
-    sources, monkeypatch, is_linked_later
-):
-    world, link, interrupted = CopierWorld(sources[4], "Enabled"), KeyVersions.link, []
-    world.replicate(world.rule())
-    world.copy()
-
-    def interrupt(key, version, order):
-        interrupted.append(partial(link, key, version, order))
-        return InDoubt(call(page(503), key.environ))
-
-    monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_WAITS_S", ())
-    with monkeypatch.context() as patch:
-        patch.setattr(KeyVersions, "link", interrupt)
-        assert world.s3("PUT", world.name, "k", body=b"x").status == 503
-    for _ in range(flow.QUIET_ATTEMPTS + 1):
-        before_s = time.time()
-        assert world.copy(after_s=3) == []
-    assert world.status().recovery_point_s > before_s and not world.status().failures
-    if is_linked_later:
-        interrupted[0]()
-    assert world.copy(after_s=3) == objects("k") * is_linked_later
 
 
 def test_a_version_that_provokes_a_bug_fails_alone_and_counts_once(world):

@@ -1,32 +1,19 @@
 """Once everything is sent, a real destination has the versions of its source, however they have come about."""
 
 import json
-from contextlib import contextmanager
 from functools import partial
 
 import pytest
 
-from objstore.container.passes.copier.nominations import nominations_of
 from objstore.copying.peer import PeerTarget
-from objstore.core.bucket_replication.rules import REPLICATION, ReplicationRule, ReplicationRules
-from objstore.core.policy import ErasureScheme
 from objstore.core.replicas import SITE_PEER
 from objstore.core.timestamp import Timestamp
-from objstore.http.wsgi.response import page
-from objstore.http.wsgi.subrequest import call
-from objstore.object_access.contents import ExactCopy
-from objstore.object_access.order import Exactly
-from objstore.object_access.request import version_of
-from objstore.object_access.store import InDoubt, ObjectStore
 from objstore.object_layer.replicas.merge import ReplicaMerge
-from objstore.object_layer.versions.key import KeyVersions
 from objstore.runtime.clock import SystemClock
-from tests.integration.s3.test_replicas import CUSTOMER, shown
 from tests.support.copier import ACCOUNT, CopierWorld
 from tests.support.lifecycle import expire, noncurrent, rule, tag
-from tests.support.object_filters import fails
-from tests.support.replicas import ReplicaBucket, formats_of, only_swift_format
-from tests.support.storage_nodes import FILES, StorageNodes, eventually
+from tests.support.replicas import ReplicaBucket
+from tests.support.storage_nodes import StorageNodes, eventually
 
 
 class Pair:
@@ -79,171 +66,8 @@ def _bodies(get):
 
 
 @pytest.fixture
-def site(sites):
-    return sites[4]
-
-
-@pytest.fixture
-def pair(sources, sites, formats, monkeypatch):
-    monkeypatch.setattr("objstore.object_layer.replicas.from_links._COMMIT_WAITS_S", ())
-    here, there = formats_of(formats)
-    return Pair(sources[here], sites[there])
-
-
-@pytest.fixture
-def wait(monkeypatch):
-    """Returns a function that advances the monotonic clock of the proxies and the daemons by some seconds."""
-    passed, monotonic = [], SystemClock.monotonic
-    monkeypatch.setattr(SystemClock, "monotonic", staticmethod(lambda: monotonic() + sum(passed)))
-    return passed.append
-
-
-@contextmanager
-def before_commit(action):
-    """Calls action() when a write has stored its version or delete marker, and has not made it current yet."""
-
-    def delayed(step):
-        def run(*arguments):
-            patch.undo()
-            action()
-            return step(*arguments)
-
-        return run
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(KeyVersions, "link", delayed(KeyVersions.link))
-        patch.setattr(ObjectStore, "delete_as_client", delayed(ObjectStore.delete_as_client))
-        yield
-
-
-def outlast_the_copier(world, wait):
-    def has_given_up():
-        wait(3600)
-        world.copy(after_s=3)
-        return world.status().pending_count == 0
-
-    eventually(lambda: world.status().pending_count, "the version has a row")
-    eventually(has_given_up, "the copier has ceased to wait")
-
-
-# Slow writes
-
-
-@only_swift_format
-def test_an_upload_that_began_long_ago_is_awaited(pair, monkeypatch):
-    pair.enable_versioning()
-    pair.replicate()
-    now = SystemClock.now
-
-    def follow_late():
-        with monkeypatch.context() as patch:
-            patch.setattr(SystemClock, "now", lambda clock: Timestamp.from_seconds(now(clock).seconds + 125))
-            pair.world.copy()
-
-    with before_commit(follow_late):
-        pair.put(b"slow")
-    pair.world.copy(after_s=130)
-    assert pair.settled() == [b"slow"]
-
-
-@pytest.mark.sampled
-@pytest.mark.parametrize("write", ["put", "overtaken put", "delete", "restore"])
-@only_swift_format
-def test_a_write_arrives_although_the_copier_has_ceased_to_wait_for_it(pair, wait, write):
-    pair.enable_versioning()
-    pair.replicate()
-    world, first = pair.world, pair.put(b"old")
-    world.copy()
-
-    def stall():
-        outlast_the_copier(world, wait)
-        if write == "overtaken put":
-            pair.put(b"fast")
-
-    with before_commit(stall):
-        if write == "delete":
-            world.delete("k")
-        elif write == "restore":
-            assert world.s3.swift.put(pair.path, query=f"version-id={first}").status == 201
-        else:
-            pair.put(b"slow")
-    newer = {"put": [b"slow"], "overtaken put": [b"fast", b"slow"], "restore": [b"old"]}.get(write, [None])
-    assert pair.settled() == [*newer, b"old"]
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(
-    ("options", "headers"),
-    [
-        pytest.param({"consistency": "available"}, {}, id="available"),
-        pytest.param({"engine": FILES}, {}, id="files"),
-        pytest.param({"scheme": ErasureScheme(2, 2)}, {}, id="2+2"),
-        pytest.param({"classes": {"silver": "STANDARD_IA"}}, {"x-amz-storage-class": "STANDARD_IA"}, id="class"),
-    ],
-)
-def test_such_a_write_arrives_from_every_kind_of_policy(tmp_path, site, wait, options, headers):
-    with StorageNodes(tmp_path, **options) as nodes:
-        pair = Pair(nodes, site)
-        pair.enable_versioning()
-        pair.replicate()
-        with before_commit(partial(outlast_the_copier, pair.world, wait)):
-            assert pair.world.s3("PUT", pair.world.name, "k", body=b"slow", headers=headers).status == 200
-        eventually(lambda: pair.world.copy(after_s=3) or pair.there.content() == b"slow", "the version has arrived")
-
-
-@pytest.mark.sampled
-@pytest.mark.parametrize("kind", ["plain", "encrypted", "customer key", "locked", "parts"])
-def test_a_slow_write_to_a_replicated_bucket_keeps_its_attributes(site, wait, kind):
-    bucket = ReplicaBucket(site, "Locked" if kind == "locked" else "Enabled")
-    replicated = {f"x-container-sysmeta-{REPLICATION}": ReplicationRules([ReplicationRule("r", "t", "b")]).dump()}
-    assert site.system.post(f"/v1/AUTH_main/{bucket.name}", replicated).status == 204
-    key = CUSTOMER if kind == "customer key" else {}
-    headers = {"x_amz_meta_a": "b", "x_amz_tagging": "c=d", "cache_control": "no-store", "content_type": "a/b", **key}
-    headers |= {"x_amz_server_side_encryption": "AES256"} if kind == "encrypted" else {}
-    headers |= {"x_amz_object_lock_legal_hold": "ON"} if kind == "locked" else {}
-    write = partial(bucket.upload, {1: b"a", 2: b"b"}) if kind == "parts" else bucket.put
-
-    def written():
-        version = write(**headers)
-        body, found = shown(bucket, **key)
-        return version.is_modified, body, found | {"x-amz-version-id": "", "last-modified": ""}
-
-    fast = written()
-    with before_commit(lambda: wait(3600)):
-        assert written() == (True, *fast[1:])
-
-
-@only_swift_format
-def test_a_slow_write_of_a_symlink_succeeds(pair, wait):
-    pair.enable_versioning()
-    pair.replicate()
-    with before_commit(lambda: wait(3600)):
-        stored = pair.world.s3.swift.put(pair.path, {"x-symlink-target": "other/name"})
-    assert stored.status == 201
-    query = f"symlink=get&version-id={stored.headers['x-object-version-id']}"
-    assert pair.world.s3.swift.head(pair.path, query=query).headers["x-symlink-target"] == "other/name"
-
-
-@only_swift_format
-def test_a_slow_write_is_not_acknowledged_unless_the_copier_will_learn_of_it(pair, wait):
-    pair.enable_versioning()
-    pair.replicate()
-    pair.world.s3.swift.faults.append(fails("POST", "versions"))
-    with before_commit(lambda: wait(3600)):
-        assert pair.world.s3("PUT", pair.world.name, "k", body=b"slow").status == 503
-    pair.put(b"fast")
-
-
-@only_swift_format
-def test_a_verification_does_not_miss_a_version_whose_write_has_failed(pair, monkeypatch):
-    pair.enable_versioning()
-    pair.replicate()
-    world = pair.world
-    monkeypatch.setattr(KeyVersions, "link", lambda key, version, order: InDoubt(call(page(503), key.environ)))
-    assert world.s3("PUT", world.name, "k", body=b"left over").status == 503
-    world.replication.verify(ACCOUNT, world.name, world.rules.destinations[0])
-    world.copy()
-    assert (world.status().verification.checked_count, world.status().verification.missing_count) == (1, 0)
+def pair(own_nodes, site):
+    return Pair(own_nodes, site)
 
 
 # Objects from before versioning
@@ -269,13 +93,13 @@ def test_a_deletion_arrives_although_versioning_was_enabled_before_it_was_sent(p
 
 @pytest.mark.parametrize("later", ["put", "delete"])
 def test_such_a_deletion_arrives_although_its_tombstone_has_been_reclaimed(tmp_path, site, monkeypatch, later):
-    with StorageNodes(tmp_path, engine=FILES) as nodes:
+    with StorageNodes(tmp_path) as nodes:
         pair = Pair(nodes, site)
         pair.put(b"deleted")
         pair.replicate()
         pair.world.delete("k")
         pair.enable_versioning()
-        assert len([each.unlink() for each in tmp_path.rglob("*.ts")]) == 3
+        forget_object(nodes, pair.path.removeprefix("/v1/"))
         now = SystemClock.now  # A signature allows no greater difference than 15 minutes.
         monkeypatch.setattr(SystemClock, "now", lambda clock: Timestamp.from_seconds(now(clock).seconds + 700))
         pair.put(b"new") if later == "put" else pair.world.delete("k")
@@ -328,7 +152,7 @@ def test_the_removal_of_the_null_version_arrives_where_it_has_an_id(pair):
     assert pair.settled() == []
 
 
-def test_the_deletion_of_a_link_removes_no_null_version(pair):
+def test_swifts_deletion_without_a_marker_removes_no_null_version(pair):
     pair.put(b"plain")
     pair.replicate()
     pair.enable_versioning()
@@ -392,7 +216,7 @@ def test_a_null_version_is_removed_where_it_was_tagged_and_replaced(pair, is_tag
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("status, query", [("Suspended", ""), ("Enabled", "version-id=null")])
-def test_swifts_deletion_of_only_the_link_hides_the_object_at_both_sites(pair, status, query):
+def test_swifts_deletion_without_a_marker_hides_the_object_at_both_sites(pair, status, query):
     pair.enable_versioning()
     pair.replicate()
     pair.put(b"good")
@@ -400,66 +224,6 @@ def test_swifts_deletion_of_only_the_link_hides_the_object_at_both_sites(pair, s
     pair.there.set_versioning(status)
     assert pair.world.s3.swift.request("DELETE", pair.path, query=query).status == 204
     assert (pair.settled(), pair.there.content()) == ([None, b"good"], None)
-
-
-@pytest.mark.parametrize("successor, left", [("put", b"new"), ("delete", None), ("put and remove", b"older")])
-@only_swift_format
-def test_a_replaced_null_version_is_not_removed_before_its_successor_has_arrived(pair, monkeypatch, successor, left):
-    pair.put(b"replaced")
-    pair.enable_versioning()
-    pair.put(b"older")
-    pair.replicate()
-    pair.world.set_versioning(pair.world.name, "Suspended")
-    pair.there.set_versioning("Suspended")
-    if successor == "delete":
-        assert pair.world.s3("DELETE", pair.world.name, "k").status == 204
-    else:
-        pair.put(b"new")
-    if successor == "put and remove":
-        assert pair.world.s3("DELETE", pair.world.name, "k", query={"versionId": "null"}).status == 204
-
-    def only_deletions(rows, *arguments, **options):
-        return nominations_of((row for row in rows if row.is_deleted), *arguments, **options)
-
-    monkeypatch.setattr("objstore.container.passes.copier.flow.nominations_of", only_deletions)
-    assert b"replaced" not in pair.settled() and pair.there.content() == left
-
-
-@pytest.mark.parametrize("change", ["post", "rewrite"])
-@only_swift_format
-def test_a_replaced_null_version_is_removed_although_it_has_changed_after_its_successor(pair, monkeypatch, change):
-    pair.put(b"replaced")
-    pair.enable_versioning()
-    pair.put(b"older")
-    pair.replicate()
-    pair.world.set_versioning(pair.world.name, "Suspended")
-    pair.there.set_versioning("Suspended")
-    remove_null = KeyVersions.remove_null
-
-    def after_a_change(key, successor):
-        (name,) = (version_of(key.path, row.at) for row in key.listed() if row.is_null)
-        later = Exactly(Timestamp(successor.ticks + 1))
-        if change == "post":
-            result = key.store.post(key.environ, name, {}, later, {})
-        else:
-            result = key.store.write(key.environ, name, ExactCopy(key.store.open(key.environ, name).response), later)
-        assert result.response.is_success
-        remove_null(key, successor)
-
-    monkeypatch.setattr(KeyVersions, "remove_null", after_a_change)
-    pair.put(b"new")
-    assert pair.settled() == [b"new", b"older"]
-
-
-@only_swift_format
-def test_a_restore_that_could_not_be_replicated_is_refused(pair):
-    pair.enable_versioning()
-    pair.replicate()
-    pair.put(b"good"), pair.put(b"bad")
-    pair.world.set_versioning(pair.world.name, "Suspended")
-    good = pair.world.versions(pair.world.name)[-1]
-    assert pair.world.s3.swift.put(pair.path, query=f"version-id={good}").status == 409
-    assert pair.settled() == [b"bad", b"good"]
 
 
 @pytest.mark.parametrize(

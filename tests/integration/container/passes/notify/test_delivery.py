@@ -25,14 +25,14 @@ from objstore.runtime.clock import SystemClock
 from objstore.wire.event_queue import INBOXES, watcher_row
 from tests.support.certificates import make_authority
 from tests.support.events import EventWorld, Webhook, summary
-from tests.support.storage_nodes import FILES, ProxyClient, StorageNodes
+from tests.support.storage_nodes import ProxyClient, StorageNodes
 
 long = pytest.mark.long
 
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("delivery"), consistency="strong", engine=FILES) as running:
+    with StorageNodes(tmp_path_factory.mktemp("delivery"), consistency="strong") as running:
         yield running
 
 

@@ -17,10 +17,8 @@ long = pytest.mark.long
 
 
 @pytest.fixture(scope="module", params=["strong", pytest.param("available", marks=long)])
-def nodes(request, tmp_path_factory, stored_format):
-    with StorageNodes(
-        tmp_path_factory.mktemp("events"), consistency=request.param, stored_format=stored_format
-    ) as running:
+def nodes(request, tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("events"), consistency=request.param) as running:
         yield running
 
 
@@ -92,7 +90,6 @@ def test_an_imported_version_after_a_delete_marker_has_a_greater_sequencer(world
     assert events[0]["sequencer"] < events[1]["sequencer"] < events[2]["sequencer"]
 
 
-@pytest.mark.swift_format
 @pytest.mark.long
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_a_write_whose_condition_fails_at_its_commit_has_no_event(world, method):
@@ -101,7 +98,7 @@ def test_a_write_whose_condition_fails_at_its_commit_has_no_event(world, method)
     faults = world.s3.swift.faults
 
     def delete_first(environ):
-        if environ["REQUEST_METHOD"] == "PUT" and "\0versions\0" in environ["PATH_INFO"]:
+        if environ["REQUEST_METHOD"] == method and environ["PATH_INFO"].endswith("/k"):
             faults.clear()
             world.s3("DELETE", bucket, "k")
 
@@ -172,7 +169,6 @@ def test_versions_and_markers_are_named_and_their_moves_have_no_events(world):
     ]
 
 
-@pytest.mark.both_formats
 @long
 def test_a_restored_version_is_a_copy_and_a_suspended_bucket_has_null_versions(world):
     bucket = world.bucket(versioning="Enabled")
@@ -180,7 +176,7 @@ def test_a_restored_version_is_a_copy_and_a_suspended_bucket_has_null_versions(w
     world.put(bucket, "k")
     assert world.s3.swift.put(f"{ACCOUNT}/{bucket}/k", query=f"version-id={version}").status == 201
     restored = world.s3("HEAD", bucket, "k").headers["x-amz-version-id"]
-    assert (restored != version) == world.nodes.has_native_format
+    assert restored != version
     world.set_versioning(bucket, "Suspended")
     world.put(bucket, "k")
     world.s3("DELETE", bucket, "k")

@@ -12,9 +12,9 @@ from tests.support.storage_nodes import StorageNodes
 KINDS = ["enabled", "versions", "history"]
 
 
-@pytest.fixture(scope="module", params=[4, pytest.param(5, marks=pytest.mark.long)])
-def nodes(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=request.param) as running:
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("nodes")) as running:
         yield running
 
 

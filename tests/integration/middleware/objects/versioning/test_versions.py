@@ -9,7 +9,7 @@ from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.object_layer import legacy
 from tests.support.object_filters import FilteredClient, fails
 
-pytestmark = [pytest.mark.usefixtures("low_threshold"), pytest.mark.both_formats]
+pytestmark = pytest.mark.usefixtures("low_threshold")
 
 
 @pytest.fixture
@@ -24,51 +24,6 @@ def versions(site, container):
 @pytest.fixture
 def kept(site):
     return site.new_container({"x-versions-enabled": "true"})
-
-
-@pytest.mark.swift_format
-@pytest.mark.parametrize("method", ["PUT", "DELETE"])
-@pytest.mark.parametrize("broken", [("PUT", "\0versions\0"), ("GET", "/o")])
-def test_a_first_object_that_cannot_be_kept_is_not_replaced(site, method, broken):
-    c = site.new_container()
-    site.put(f"{c}/o", body=b"before")
-    site.post(c, {"x-versions-enabled": "true"})
-    site.faults.append(fails(*broken))
-    assert site.request(method, f"{c}/o", body=b"after" if method == "PUT" else b"").status == 503
-    site.faults.clear()
-    assert site.get(f"{c}/o").body == b"before"
-
-
-@pytest.mark.swift_format
-@pytest.mark.long
-def test_two_uploads_may_both_keep_the_first_object(site):
-    c = site.new_container()
-    site.put(f"{c}/o", body=b"before")
-    site.post(c, {"x-versions-enabled": "true"})
-
-    def upload_after_the_read(environ):
-        if environ["REQUEST_METHOD"] == "PUT" and "HTTP_ETAG" in environ:  # This is the copy of the first object.
-            site.faults.clear()
-            assert site.put(f"{c}/o", body=b"second").status == 201
-
-    site.faults.append(upload_after_the_read)
-    assert site.put(f"{c}/o", body=b"first").status == 201
-    bodies = [site.get(f"{c}/o", query=f"version-id={row['version_id']}").body for row in versions(site, c)]
-    assert bodies == [b"second", b"first", b"before"]
-
-
-@pytest.mark.swift_format
-@pytest.mark.long
-def test_a_version_whose_link_failed_stays(site, kept):
-    site.put(f"{kept}/o", body=b"one")
-    site.faults.append(
-        lambda environ: 503 if (environ["REQUEST_METHOD"], environ["PATH_INFO"]) == ("PUT", f"{kept}/o") else None
-    )
-    assert site.put(f"{kept}/o", body=b"two").status == 503
-    site.faults.clear()
-    assert site.get(f"{kept}/o").body == b"one"
-    bodies = {site.get(f"{kept}/o", query=f"version-id={row['version_id']}").body for row in versions(site, kept)}
-    assert bodies == {b"one", b"two"}
 
 
 @pytest.mark.long
@@ -87,46 +42,6 @@ def test_a_type_is_guessed_by_the_name_that_the_client_knows(site, kept, headers
     assert json.loads(site.get(kept, query="format=json").body)[0]["content_type"] == expected
 
 
-@pytest.mark.swift_format
-def test_a_marker_that_cannot_be_stored_deletes_nothing(site, kept):
-    site.put(f"{kept}/o", body=b"one")
-    site.faults.append(fails("PUT", "\0versions\0"))
-    assert site.delete(f"{kept}/o").status == 503
-    site.faults.clear()
-    assert site.get(f"{kept}/o").body == b"one"
-
-
-@pytest.mark.swift_format
-@pytest.mark.long
-def test_a_version_is_not_removed_while_its_link_is_there(site, kept):
-    version = site.put(f"{kept}/o", body=b"one").headers["x-object-version-id"]
-    site.faults.append(
-        lambda environ: 503 if (environ["REQUEST_METHOD"], environ["PATH_INFO"]) == ("DELETE", f"{kept}/o") else None
-    )
-    assert site.delete(f"{kept}/o", query=f"version-id={version}").status == 503
-    site.faults.clear()
-    assert site.get(f"{kept}/o").body == b"one"
-
-
-@pytest.mark.swift_format
-def test_what_is_current_is_known_before_a_version_goes(site, kept):
-    version = site.put(f"{kept}/o", body=b"one").headers["x-object-version-id"]
-    site.faults.append(fails("HEAD", f"{kept}/o"))
-    assert site.delete(f"{kept}/o", query=f"version-id={version}").status == 503
-    site.faults.clear()
-    assert site.get(f"{kept}/o").body == b"one"
-
-
-@pytest.mark.swift_format
-def test_a_container_is_switched_on_only_with_a_place_for_versions(site):
-    c = site.new_container()
-    site.faults.append(fails("PUT", "\0versions\0"))
-    assert site.post(c, {"x-versions-enabled": "true"}).status == 503
-    site.faults.clear()
-    assert "x-versions-enabled" not in site.head(c).headers
-
-
-@pytest.mark.swift_format
 def test_expiry_is_of_what_is_current_and_never_of_a_version(site):
     c = site.new_container()
     site.put(f"{c}/o", {"x-delete-at": "4000000000"}, body=b"one")
