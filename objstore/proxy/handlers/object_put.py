@@ -18,19 +18,19 @@ from objstore.core.http.headers import environ_key, title
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import follow_up_timestamp
+from objstore.core.version_names import ID_TAKEN, follow_up_timestamp
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS
+from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, ON_CONFLICT, UPLOAD_FOOTERS, ConflictRule
 from objstore.http.wsgi.free_space import is_part_of_deletion
 from objstore.http.wsgi.hooks import BeforeCommit, BodyCheck, OverwriteCondition
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.object_access.unversioned_writes import NOT_WRITTEN
-from objstore.proxy.consistency.conditional_write import WriteAttempt, is_conditional
+from objstore.proxy.consistency.conditional_write import PromisedWrite, WriteAttempt, is_conditional
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.entry_additions import EntryAddition
-from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges, WriteComparison
+from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
 from objstore.proxy.moves.write import SpanningWrite
 from objstore.proxy.responses import failure, replaced_stub, replaced_upload
 from objstore.proxy.services import Services
@@ -42,10 +42,11 @@ from objstore.proxy.write.ties import TieBreaker
 from objstore.proxy.write.timestamps import (
     Overwritten,
     Sent,
-    WriteOutcome,
+    is_done_by_quorum,
     timestamp_after_upload,
 )
 from objstore.wire.container_update import ROW_ETAG
+from objstore.wire.object_put import SAME_WRITE
 from objstore.wire.object_read import CHANGED
 from objstore.wire.shared_upload import SHARED_MEMORY
 
@@ -96,11 +97,11 @@ class ObjectPuts:
                 self._budget.give_back(length)
         return self._put_large(change, length)
 
-    def comparison(self, change: ObjectChange) -> WriteComparison | EntryAddition | None:
+    def comparison(self, change: ObjectChange) -> PromisedWrite | None:
         """Works like ObjectChanges.comparison(). Every addition of an entry has one."""
         if change.addition is None:
             return self._changes.comparison(change)
-        return EntryAddition(self._services, self._changes, change)
+        return EntryAddition(self._services, self._changes, change, partial(self._last_check, change))
 
     def _may_lack_space(self, change: ObjectChange) -> bool:
         """Returns whether full drives will probably refuse the write.
@@ -147,11 +148,7 @@ class ObjectPuts:
         return self._write(change, conditional, body, hashlib.md5(body, usedforsecurity=False).hexdigest())
 
     def _write(
-        self,
-        change: ObjectChange,
-        conditional: WriteComparison | EntryAddition | None,
-        body: bytes | StagedObject,
-        etag: str,
+        self, change: ObjectChange, conditional: PromisedWrite | None, body: bytes | StagedObject, etag: str
     ) -> Response:
         """Writes the object after its body has been received."""
         request = change.request
@@ -182,10 +179,7 @@ class ObjectPuts:
             return changes.writer(own).put(partial(changes.plan, own), headers, body, etag, attempt.order)
 
         try:
-            if isinstance(conditional, EntryAddition):
-                written: WriteOutcome = conditional.execute(store, partial(self._last_check, change))
-            else:
-                written = changes.execute(change, conditional, store)
+            written = changes.execute(change, conditional, store)
         except _Outlasted:
             written = failure(HTTPStatus.SERVICE_UNAVAILABLE)
         if isinstance(written, Sent):
@@ -279,6 +273,10 @@ class ObjectPuts:
         status = write.status
         # A failed conditional PUT cannot count as overwritten, because the later write may have had the same condition.
         is_in_doubt = status == HTTPStatus.SERVICE_UNAVAILABLE and is_conditional(change.request)
+        if _has_taken_id(change, write):
+            if self._gives_up_id(change, stamp, write):
+                return page(HTTPStatus.CONFLICT, headers={ID_TAKEN: "true"})
+            is_in_doubt = True
         status = HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt else write.settled(status)
         if status == HTTPStatus.CONFLICT and not self._changes.is_successor_listed(change, stamp, write):
             status = HTTPStatus.SERVICE_UNAVAILABLE  # Listings must include the write that has overwritten it.
@@ -294,6 +292,19 @@ class ObjectPuts:
         response.headers |= replaced_upload(write) | replaced_stub(write)
         return response
 
+    def _gives_up_id(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite) -> bool:
+        """Returns whether a version that shares its id with another write is certain never to be read.
+
+        If a quorum has this version, the other write has not been acknowledged. One tombstone then removes both.
+        """
+        if not change.place.settings.is_strong:
+            return False
+        if is_done_by_quorum(write, "PUT"):
+            return is_success(self._changes.roll_back(change, stamp).status)
+        replies = (*write.prepare_replies, *write.counted_replies)
+        refusals = [each for each in replies if each.status == HTTPStatus.CONFLICT and SAME_WRITE not in each.headers]
+        return len({each.slot for each in refusals if each.is_primary}) >= write.quorum.quorum
+
     def _check_container(self, change: ObjectChange, stamp: Timestamp) -> int | None:
         """Checks the container as ContainerDeletions.doubt does, and rolls the PUT back if the container is gone.
 
@@ -308,7 +319,7 @@ class ObjectPuts:
         return HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt else HTTPStatus.GONE
 
 
-def refusal_before_body(request: Request, conditional: WriteComparison | EntryAddition | None) -> Response | None:
+def refusal_before_body(request: Request, conditional: PromisedWrite | None) -> Response | None:
     """Evaluates the conditions of a PUT whose body has not been read, unless they have to wait for it."""
     if conditional is None or isinstance(request.environ.get(CONDITION), OverwriteCondition):
         return None
@@ -323,6 +334,11 @@ def _is_checked_early(request: Request, length: int) -> bool:
     hook = request.environ.get(BEFORE_COMMIT)
     is_harmless = hook is None or (isinstance(hook, BodyCheck) and length <= SMALL_PUT_BYTES)
     return request.header("expect") is not None or not is_harmless
+
+
+def _has_taken_id(change: ObjectChange, write: ReplicatedWrite) -> bool:
+    """Returns whether the write is a new version whose id another write may have too."""
+    return change.request.environ.get(ON_CONFLICT) is ConflictRule.UNIQUE and write.has_conflict
 
 
 def _completed(request: Request, start: bytes, length: int) -> bytes:
