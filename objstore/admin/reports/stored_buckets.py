@@ -23,7 +23,7 @@ from objstore.core.rate_limits import BUCKET, USER
 from objstore.core.stubs import BODIES_ACCOUNT, BodyContainer
 from objstore.core.usage import CLASS, CREATOR_SYSMETA, StoredSize, summed
 from objstore.db import metadata, on_disk
-from objstore.db.container.broker import read_totals
+from objstore.db.container.stat import read_totals
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.replication.summary import unbuilt_stat_of
 from objstore.db.scanner import DatabaseScanner, UnreadableDatabase, read_file

@@ -2,19 +2,16 @@
 
 import json
 import logging
-import math
-import time
 from collections.abc import Iterable
 from typing import Any
 
 from objstore.core.http.headers import environ_key
+from objstore.http.server.refusal_log import RefusalLog
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import JSON, Response
 from objstore.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER, refusal_of_caller
 
-LOG_EVERY_S = 60.0
-_LOGGED_MAX = 1000
 _PROTOCOL = environ_key(PROTOCOL_HEADER)
 _log = logging.getLogger("objstore.agent")
 
@@ -28,8 +25,7 @@ class ProtocolCheck:
 
     def __init__(self, app: WSGIApp) -> None:
         self._app = app
-        self._logged: set[str] = set()
-        self._period_s = -math.inf
+        self._refusals = RefusalLog(_log, "request")
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
@@ -38,14 +34,6 @@ class ProtocolCheck:
         reason = refusal_of_caller(environ.get(_PROTOCOL))
         if not reason or (environ["REQUEST_METHOD"], environ["PATH_INFO"]) == ("GET", "/healthcheck"):
             return self._app(environ, start)
-        self._log_refusal(environ.get("REMOTE_ADDR", ""), reason)
+        self._refusals.note(environ.get("REMOTE_ADDR", ""), reason)
         body = json.dumps({"error": reason}).encode()
         return Response(HTTPStatus.PRECONDITION_FAILED, {"content-type": JSON}, body)(environ, start)
-
-    def _log_refusal(self, address: str, reason: str) -> None:
-        """Logs the first refusal of an address in each period."""
-        if time.monotonic() - self._period_s >= LOG_EVERY_S:
-            self._period_s, self._logged = time.monotonic(), set()
-        if address not in self._logged and len(self._logged) < _LOGGED_MAX:
-            self._logged.add(address)
-            _log.warning("request refused: %s address=%s", reason, address)
