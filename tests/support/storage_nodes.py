@@ -107,7 +107,7 @@ class StorageNodes:
         self._declines_channels = False
         self.seen = []
         self.refuses = lambda kind, node, environ: False
-        """Selects the requests that the servers reject with 503."""
+        """Selects the HTTP requests that the servers reject with 503. Records pass, unless channels are declined."""
 
     def __enter__(self):
         self._stack.enter_context(idle_clock.running())
@@ -231,8 +231,9 @@ class StorageNodes:
         return recording
 
     def decline_write_channels(self):
-        """Makes the servers refuse new write channels, so that all writes of later proxies travel as HTTP requests."""
+        """Makes the writes of later proxies travel as HTTP requests, as behind a filter. Returns the nodes."""
         self._declines_channels = True
+        return self
 
     def asked(self, kind, method):
         return [environ for seen_kind, _, seen, _, environ in self.seen if (seen_kind, seen) == (kind, method)]

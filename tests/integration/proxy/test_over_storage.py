@@ -26,7 +26,7 @@ def proxy(nodes):
 
 @pytest.fixture
 def fragile(tmp_path):
-    with StorageNodes(tmp_path, nodes=4, consistency="available", **FAST) as running:
+    with StorageNodes(tmp_path, nodes=4, consistency="available", **FAST).decline_write_channels() as running:
         running.proxy().put("/v1/AUTH_a/c")
         yield running
 
@@ -562,7 +562,9 @@ def puts(nodes, kind, name):
 @pytest.mark.long
 @pytest.mark.parametrize("count", [3, 4])
 def test_a_frozen_node_is_left_alone_until_it_goes_on_and_then_used_again(tmp_path, count):
-    with StorageNodes(tmp_path, nodes=count, row_timeout="0.5", consistency="available") as nodes:
+    with StorageNodes(
+        tmp_path, nodes=count, row_timeout="0.5", consistency="available"
+    ).decline_write_channels() as nodes:
         proxy = nodes.proxy(**DEFAULT_TIMES)
         proxy.put("/v1/AUTH_a/c")
         services = proxy.app._services
@@ -608,7 +610,9 @@ def test_with_two_of_four_nodes_frozen_writes_succeed_on_handoffs(fragile, size)
 @pytest.mark.long
 @pytest.mark.parametrize("size", [5, len(BIG)], ids=["small", "large"])
 def test_with_two_of_three_nodes_frozen_writes_are_503(tmp_path, size):
-    with StorageNodes(tmp_path, nodes=3, consistency="available", **(FAST | {"node_timeout": "0.5"})) as nodes:
+    with StorageNodes(
+        tmp_path, nodes=3, consistency="available", **(FAST | {"node_timeout": "0.5"})
+    ).decline_write_channels() as nodes:
         proxy = nodes.proxy()
         proxy.put("/v1/AUTH_a/c")
         proxy.put("/v1/AUTH_a/c/first", body=b"kept")
@@ -690,7 +694,7 @@ def moved_to_handoffs(nodes, proxy, count):
 @pytest.mark.long
 @pytest.mark.parametrize(("copies", "status"), [(2, 202), (1, 503), (0, 404)])
 def test_metadata_is_posted_to_copies_that_lie_on_handoffs_alone(tmp_path, copies, status):
-    with StorageNodes(tmp_path, nodes=5, consistency="available") as nodes:
+    with StorageNodes(tmp_path, nodes=5, consistency="available").decline_write_channels() as nodes:
         proxy = nodes.proxy()
         proxy.put("/v1/AUTH_a/c")
         proxy.put("/v1/AUTH_a/c/o", body=b"x")

@@ -11,7 +11,9 @@ from tests.support.storage_nodes import StorageNodes
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("rows"), error_suppression_limit="1000") as running:
+    with StorageNodes(
+        tmp_path_factory.mktemp("rows"), error_suppression_limit="1000"
+    ).decline_write_channels() as running:
         yield running
 
 

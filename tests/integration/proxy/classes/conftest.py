@@ -7,9 +7,7 @@ from tests.support.storage_nodes import StorageNodes
 _HOMES = {"copies": {}, "coded": {"scheme": ErasureScheme(2, 2, segment_size=4096)}}
 
 
-@pytest.fixture(
-    scope="module", params=["packed", *(pytest.param(name, marks=pytest.mark.long) for name in ("files", "coded"))]
-)
+@pytest.fixture(scope="module", params=["copies", pytest.param("coded", marks=pytest.mark.long)])
 def nodes(request, tmp_path_factory):
     with StorageNodes(tmp_path_factory.mktemp("classes"), classes=CLASSES, **_HOMES[request.param]) as running:
         yield running

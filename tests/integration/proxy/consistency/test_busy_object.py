@@ -30,7 +30,7 @@ def test_concurrent_posts_all_succeed(tmp_path, scheme):
 def test_a_write_that_half_of_the_drives_accept_precedes_the_write_that_the_others_have(
     tmp_path, monkeypatch, method, status
 ):
-    with StorageNodes(tmp_path, scheme=SCHEMES["2+2"]) as nodes:
+    with StorageNodes(tmp_path, scheme=SCHEMES["2+2"]).decline_write_channels() as nodes:
         proxy = nodes.proxy()
         path = f"{proxy.new_container()}/o"
         proxy.put(path, body=b"old")
@@ -45,7 +45,7 @@ def test_a_write_that_half_of_the_drives_accept_precedes_the_write_that_the_othe
 
 
 def test_a_post_that_half_of_the_drives_accept_precedes_the_delete_that_the_others_have(tmp_path, monkeypatch):
-    with StorageNodes(tmp_path, scheme=SCHEMES["2+2"]) as nodes:
+    with StorageNodes(tmp_path, scheme=SCHEMES["2+2"]).decline_write_channels() as nodes:
         proxy = nodes.proxy()
         path = f"{proxy.new_container()}/o"
         proxy.put(path, body=b"old")

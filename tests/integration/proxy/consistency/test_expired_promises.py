@@ -25,7 +25,7 @@ def test_the_proxy_relies_on_a_promise_for_less_time_than_a_server_keeps_it():
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 @pytest.mark.parametrize("has_expired", [False, True])
 def test_a_later_write_stands_in_for_a_promised_one_only_in_time(tmp_path, monkeypatch, method, has_expired):
-    with StorageNodes(tmp_path, 3, consistency="strong") as nodes:
+    with StorageNodes(tmp_path, 3, consistency="strong").decline_write_channels() as nodes:
         first = nodes.proxy()
         first.put("/v1/AUTH_a/c")
         condition = {"If-Match": first.put(PATH, body=b"old").headers["etag"]}
@@ -54,7 +54,10 @@ def test_a_later_write_stands_in_for_a_promised_one_only_in_time(tmp_path, monke
 @pytest.mark.sampled
 @pytest.mark.parametrize("is_moving", [False, True])
 def test_an_upload_whose_promises_have_expired_does_not_succeed_beside_its_competitor(tmp_path, monkeypatch, is_moving):
-    with StorageNodes(tmp_path, 3, consistency="strong") as nodes, closing(MoveWorld(nodes)) as world:
+    with (
+        StorageNodes(tmp_path, 3, consistency="strong").decline_write_channels() as nodes,
+        closing(MoveWorld(nodes)) as world,
+    ):
         first = world.proxy
         first.put("/v1/AUTH_a/c", {"X-Storage-Policy": "silver" if is_moving else "gold"})
         if is_moving:

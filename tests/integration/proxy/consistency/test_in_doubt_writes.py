@@ -16,7 +16,9 @@ OLD, LOST, OTHER = ({"If-Match": hashlib.md5(body).hexdigest()} for body in (b"o
 
 @pytest.fixture(params=["strong", "available"])
 def nodes(request, tmp_path):
-    with StorageNodes(tmp_path, nodes=3, consistency=request.param, error_suppression_limit="1000") as running:
+    with StorageNodes(
+        tmp_path, nodes=3, consistency=request.param, error_suppression_limit="1000"
+    ).decline_write_channels() as running:
         yield running
 
 

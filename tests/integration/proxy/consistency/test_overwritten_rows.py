@@ -16,7 +16,9 @@ pytestmark = pytest.mark.usefixtures("low_threshold")
 @pytest.fixture(scope="module", params=[None, ErasureScheme(2, 2)], ids=["copies", "2+2"])
 def nodes(request, tmp_path_factory):
     settings = {"consistency": "strong", "error_suppression_limit": "1000"}
-    with StorageNodes(tmp_path_factory.mktemp("rows"), scheme=request.param, **settings) as running:
+    with StorageNodes(
+        tmp_path_factory.mktemp("rows"), scheme=request.param, **settings
+    ).decline_write_channels() as running:
         yield running
 
 

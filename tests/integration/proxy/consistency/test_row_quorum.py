@@ -15,7 +15,7 @@ LARGE = b"x" * 100_000
 
 @pytest.fixture
 def nodes(tmp_path):
-    with StorageNodes(tmp_path, nodes=4, **STRONG) as running:
+    with StorageNodes(tmp_path, nodes=4, **STRONG).decline_write_channels() as running:
         running.proxy().put(CONTAINER)
         yield running
 

@@ -13,6 +13,7 @@ from objstore.erasure.layout import fragment_size
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
 from objstore.wire.consistency.times import NOTHING
 from tests.support.bit_rot import as_swift
+from tests.support.packed import write_only_files
 from tests.support.storage_nodes import StorageNodes
 
 SEGMENT = 20_000
@@ -108,11 +109,12 @@ class Site:
 
 
 @contextmanager
-def running(directory, data_count, parity_count, *, spare=0):
+def running(directory, data_count, parity_count, *, spare=0, has_channels=False):
+    """Without write channels, Site.refusing() sees every write."""
     scheme = ErasureScheme(data_count, parity_count, segment_size=SEGMENT)
     settings = {"consistency": "strong", "error_suppression_limit": "1000"}
     with StorageNodes(directory, scheme.fragment_count + spare, scheme=scheme, **settings) as nodes:
-        yield nodes
+        yield nodes if has_channels else nodes.decline_write_channels()
 
 
 @pytest.fixture(scope="module")
@@ -122,7 +124,9 @@ def coded_nodes(tmp_path_factory):
 
 
 @pytest.fixture
-def site(coded_nodes):
+def site(coded_nodes, monkeypatch):
+    """Its archives are files of any size, which Site.files() finds."""
+    write_only_files(monkeypatch)
     return Site(coded_nodes)
 
 

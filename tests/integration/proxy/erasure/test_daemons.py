@@ -26,10 +26,10 @@ from tests.support.sync_world import SyncWorld, write_realms
 BODIES = {"empty": b"", "large": body_of(LARGE), "small": body_of(SMALL)}
 
 
-@pytest.fixture(params=["packed", pytest.param("files", marks=pytest.mark.long)])
-def nodes(request, tmp_path):
+@pytest.fixture
+def nodes(tmp_path):
     write_realms(tmp_path)
-    with running(tmp_path, 2, 2 if request.param == "packed" else "") as started:
+    with running(tmp_path, 2, 2, has_channels=True) as started:
         yield started
 
 

@@ -13,9 +13,9 @@ pytestmark = pytest.mark.skipif(not CachedFs.is_possible(), reason="the kernel c
 BODY = body_of(LARGE)
 
 
-@pytest.fixture(scope="module", params=["", "egg:objstore#packed"], ids=["files", "packed"])
-def local_nodes(request, tmp_path_factory):
-    with running(tmp_path_factory.mktemp("local"), 2, 2, engine=request.param) as nodes:
+@pytest.fixture(scope="module")
+def local_nodes(tmp_path_factory):
+    with running(tmp_path_factory.mktemp("local"), 2, 2, has_channels=True) as nodes:
         for node in range(4):
             root = nodes.device_root(node)
             (root / "object-server.conf").write_text(

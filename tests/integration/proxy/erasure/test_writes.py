@@ -290,7 +290,7 @@ def test_handoffs_count_only_without_strong_consistency(tmp_path, size):
 
 @pytest.mark.long
 def test_small_writes_of_a_packed_policy_need_no_request(tmp_path):
-    with running(tmp_path, 2, 2) as nodes:
+    with running(tmp_path, 2, 2, has_channels=True) as nodes:
         site = Site(nodes)
 
         def is_batched():

@@ -28,7 +28,7 @@ def fall_behind_a_post(nodes, proxy, monkeypatch, lagging, is_last):
 @pytest.mark.parametrize("is_last", [False, True])
 @pytest.mark.parametrize(("replicas", "lagging"), [(3, 0), (3, 1), (4, 1), (5, 2)])
 def test_a_delete_below_a_post_is_never_refused(tmp_path, monkeypatch, replicas, lagging, is_last):
-    with StorageNodes(tmp_path, replicas, replicas) as nodes:
+    with StorageNodes(tmp_path, replicas, replicas).decline_write_channels() as nodes:
         proxy = nodes.proxy()
         fall_behind_a_post(nodes, proxy, monkeypatch, lagging, is_last)
         assert proxy.delete(PATH).status == (503 if is_last else 204)
@@ -41,7 +41,7 @@ def test_a_delete_below_a_post_is_never_refused(tmp_path, monkeypatch, replicas,
 @pytest.mark.parametrize("is_last", [False, True])
 @pytest.mark.parametrize("lagging", [0, 1])
 def test_a_post_below_another_is_never_refused(tmp_path, monkeypatch, lagging, is_last):
-    with StorageNodes(tmp_path, 3) as nodes:
+    with StorageNodes(tmp_path, 3).decline_write_channels() as nodes:
         proxy = nodes.proxy()
         fall_behind_a_post(nodes, proxy, monkeypatch, lagging, is_last)
         assert proxy.post(PATH, {"Content-Type": "text/late"}).status == (503 if is_last else 202)

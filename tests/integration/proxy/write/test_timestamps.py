@@ -127,7 +127,7 @@ def slow(nodes):
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), consistency="available") as running:
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), consistency="available").decline_write_channels() as running:
         yield running
 
 
@@ -237,7 +237,7 @@ class Strong:
 
 @pytest.fixture
 def strong(tmp_path):
-    with StorageNodes(tmp_path, nodes=4, consistency="strong") as nodes:
+    with StorageNodes(tmp_path, nodes=4, consistency="strong").decline_write_channels() as nodes:
         yield Strong(nodes)
 
 
