@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 
 from objstore.core.bucket_move import BucketMove
 from objstore.core.entries import HAS_ENTRIES, HAS_KEPT_KEYS, HAS_LINKS
-from objstore.core.format_conversion import CONVERSION, FormatConversion, running_conversion
 from objstore.core.http.headers import is_true
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG, catalog_of
@@ -143,16 +142,6 @@ class ContainerInfo:
     def has_entries(self) -> bool:
         return self.has_versions
 
-    @property
-    def conversion(self) -> FormatConversion | None:
-        """The record of an unfinished conversion between the formats. Until it ends, use for_key()."""
-        return running_conversion(self.sysmeta) if CONVERSION in self.sysmeta else None
-
-    @property
-    def may_have_entries(self) -> bool:
-        """Whether any key may have the native format."""
-        return self.has_entries or self.conversion is not None
-
     def has_replaced(self, earlier: ContainerInfo) -> bool:
         """Returns whether this is a new container, to which a request that the earlier one has admitted does not apply.
 
@@ -177,9 +166,6 @@ class ContainerInfo:
         Such a write was never acknowledged, and does not belong to a later container of this name.
         """
         return self.is_deletion_confirmed and "" < (admitted or "") < self.last_deletion
-
-    def for_key(self, name: str) -> ContainerInfo:
-        return self
 
     @property
     def has_object_lock(self) -> bool:

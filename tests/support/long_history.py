@@ -1,17 +1,15 @@
-"""A versioned bucket with a long history, whose rows are written directly into the databases of StorageNodes.
-
-The rows are those of Swift's format, so the nodes need stored_format=4.
-"""
+"""A versioned bucket with a long history, whose rows are written directly into the databases of StorageNodes."""
 
 import itertools
 from contextlib import closing
 from urllib.parse import urlencode
 
-from objstore.core.names import quoted
-from objstore.core.snapshots import KeyPins, alias_of, snapshots_container
+from objstore.core.entries import entry_name
+from objstore.core.snapshots import KeyPins, alias_of, plain_state, snapshots_container
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE, version_name, versions_container
+from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE
 from objstore.db.connection import connect
+from objstore.db.container import current
 from objstore.db.replication.inbound import assign_new_id
 from tests.support.iam import OWNER
 from tests.support.live_databases import when_unlocked
@@ -29,7 +27,13 @@ _numbers = itertools.count()
 def insert_rows(databases, names, rows):
     """Adds (name, timestamp, content type, etag, deleted) rows to each replica of a new container."""
     first, *others = (databases.broker(position, names=names).database for position in range(3))
-    first.write(lambda connection: connection.executemany(_INSERT, rows).fetchall())
+
+    def insert(connection):
+        connection.executemany(_INSERT, rows).fetchall()
+        if current.may_derive(connection):
+            current.derive(connection)
+
+    first.write(insert)
     for database in others:
         with (
             closing(when_unlocked(connect, first.location.current())) as source,
@@ -48,27 +52,22 @@ class LongHistory:
 
     def __init__(self, site, databases, key_count, version_count, live_every):
         self.site, self.name = site, f"history-{next(_numbers)}"
-        for target, body in (("", b""), ("?versioning", versioning("Enabled")), ("?snapshots&name=s", b"")):
+        for target, body in (("", b""), ("?versioning", versioning("Enabled"))):
             assert site.s3(OWNER, "PUT", f"/{self.name}{target}", body).status == 200
         self.keys = [f"old/{number:07}_o" for number in range(key_count)]
         self.live = self.keys[live_every - 1 :: live_every]
-        live, hidden = set(self.live), versions_container(self.name)
+        live = set(self.live)
         stamps = [Timestamp.from_seconds(FIRST_S + number) for number in range(version_count)]
         oldest, newest = stamps[0], stamps[-1]
-
-        def current(key):
-            target = quoted(f"{hidden}/{version_name(key, newest)}")
-            etag = f"{_ETAG}; symlink_target={target}; symlink_target_etag={_ETAG}; symlink_target_bytes=0"
-            return (key, newest.internal, "a/b", *((etag, 0) if key in live else ("noetag", 1)))
 
         def version(key, at):
             kind = DELETED_TYPE + DELETED_PARAMETER if at is newest and key not in live else "a/b"
             is_null = at is oldest and at is not newest and key in live
-            return version_name(key, at), at.internal, kind, _ETAG + "; null_version=true" * is_null, 0
+            return key if is_null else entry_name(key, at), at.internal, kind, _ETAG, 0
 
-        insert_rows(databases, (ACCOUNT, self.name), map(current, self.keys))
-        insert_rows(databases, (ACCOUNT, hidden), (version(key, at) for key in self.keys for at in reversed(stamps)))
-        pins = KeyPins(((1, oldest.normal),)).dump()
+        insert_rows(databases, (ACCOUNT, self.name), (version(key, at) for key in self.keys for at in reversed(stamps)))
+        assert site.s3(OWNER, "PUT", f"/{self.name}?snapshots&name=s").status == 200
+        pins = KeyPins(((1, plain_state(oldest.normal)),)).dump()
         records = [(f"\0{key}", newest.internal, pins, _ETAG, 0) for key in self.live if version_count > 1]
         insert_rows(databases, (ACCOUNT, snapshots_container(self.name)), records)
 

@@ -135,10 +135,10 @@ class MoveWorld:
         found = {}
         for container in (bucket, *hidden_containers(bucket)):
             path = f"/v1/{ACCOUNT}/{container}"
-            has_entries = f"x-container-sysmeta-{HAS_ENTRIES}" in self.proxy.head(path, _AS_STORED).headers
-            for page in self.client.pages(path, is_of_versions=has_entries):
+            has_versions = f"x-container-sysmeta-{HAS_ENTRIES}" in self.proxy.head(path, _AS_STORED).headers
+            for page in self.client.pages(path, is_of_versions=has_versions):
                 for name in (row["name"] for row in page.rows):
                     # A request for a key would find its current entry, whereas the row is that of the null entry.
-                    is_null = has_entries and not names_entry(name)
+                    is_null = has_versions and not names_entry(name)
                     found[container, name] = self.holders(container, null_name(name) if is_null else name)
         return found

@@ -14,7 +14,7 @@ from objstore.core.snapshots import SNAPSHOTS_PREFIX
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.daemon.pass_ import PassJob, PassScope
 from objstore.db import metadata, on_disk
-from objstore.db.container.broker import read_info
+from objstore.db.container.stat import read_info
 from objstore.db.location import CONTAINERS, Location
 from objstore.db.replication.summary import committed_stat_of, unbuilt_stat_of
 from objstore.db.scanner import DatabaseScanner, UnreadableDatabase, read_file

@@ -29,8 +29,8 @@ from objstore.core.reference_limits import DYNAMIC_READS, EVERYTHING, LIMITED_WR
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp, decode
 from objstore.core.uploads import UPLOAD_ID, is_id
 from objstore.core.version_names import NULL
-from objstore.db.container.broker import ContainerStat
 from objstore.db.container.shards import root_of
+from objstore.db.container.stat import ContainerStat
 from objstore.db.container.sync_rows import SyncRow
 from objstore.http.client.errors import PeerError
 from objstore.http.status import HTTPStatus, is_success

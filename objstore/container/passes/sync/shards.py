@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from objstore.authz.removal import is_unavailable
 from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo
-from objstore.db.container.broker import ContainerStat
 from objstore.db.container.shards import root_of
+from objstore.db.container.stat import ContainerStat
 from objstore.db.container.sync_links import SYNCED_SHARD
 from objstore.db.container.sync_rows import ContainerSyncState
 from objstore.http.wsgi.environ import INFO

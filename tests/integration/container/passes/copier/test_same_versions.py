@@ -11,6 +11,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.object_layer.replicas.merge import ReplicaMerge
 from objstore.runtime.clock import SystemClock
 from tests.support.copier import ACCOUNT, CopierWorld
+from tests.support.damaged_nodes import lose_object
 from tests.support.lifecycle import expire, noncurrent, rule, tag
 from tests.support.replicas import ReplicaBucket
 from tests.support.storage_nodes import StorageNodes, eventually
@@ -99,7 +100,7 @@ def test_such_a_deletion_arrives_although_its_tombstone_has_been_reclaimed(tmp_p
         pair.replicate()
         pair.world.delete("k")
         pair.enable_versioning()
-        forget_object(nodes, pair.path.removeprefix("/v1/"))
+        lose_object(nodes, pair.path.removeprefix("/v1/"))
         now = SystemClock.now  # A signature allows no greater difference than 15 minutes.
         monkeypatch.setattr(SystemClock, "now", lambda clock: Timestamp.from_seconds(now(clock).seconds + 700))
         pair.put(b"new") if later == "put" else pair.world.delete("k")
