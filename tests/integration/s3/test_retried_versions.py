@@ -24,7 +24,7 @@ def listed_ids(s3):
 @pytest.mark.parametrize("transport", ["records", "HTTP"])
 def test_an_attempt_that_only_one_drive_accepts_is_not_listed(tmp_path, monkeypatch, transport):
     with StorageNodes(tmp_path) as nodes:
-        world, decide, seen = World(nodes), EntryAddition._decided, []
+        world, decide, seen = World(nodes), EntryAddition._conclude, []
         s3, services = S3Site(world.proxy), world.services
         assert s3("PUT", "c", query={"versioning": ""}, body=versioning("Enabled")).status == 200
         began = services.clock.now()
@@ -42,7 +42,7 @@ def test_an_attempt_that_only_one_drive_accepts_is_not_listed(tmp_path, monkeypa
                 seen.append(listed_ids(s3))
             return decide(*arguments)
 
-        monkeypatch.setattr(EntryAddition, "_decided", list_first)
+        monkeypatch.setattr(EntryAddition, "_conclude", list_first)
         monkeypatch.setattr(world.clock, "now", lambda: began)
         monkeypatch.setattr(object_write, "timestamp_of", lambda *_: began)
         if transport == "HTTP":
