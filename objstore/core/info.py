@@ -138,10 +138,6 @@ class ContainerInfo:
         """Whether the upgrade has not begun to convert the bucket's versions. All its keys then count as kept."""
         return bool(self.sysmeta.get(HAS_LINKS))
 
-    @property
-    def has_entries(self) -> bool:
-        return self.has_versions
-
     def has_replaced(self, earlier: ContainerInfo) -> bool:
         """Returns whether this is a new container, to which a request that the earlier one has admitted does not apply.
 

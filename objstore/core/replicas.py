@@ -32,7 +32,7 @@ SHARED_BEFORE = "objstore.site_shared_before"
 JITTER_OFFSETS = 1 << 24
 """The offsets below this one distinguish concurrent writes with the same time."""
 REPLACED_OFFSET = 1 << 29
-"""The offset of the tombstone of a null version that a later one has replaced."""
+"""The offset of the tombstone of a null version that a later one has replaced before the upgrade."""
 EXPIRY_OFFSET = 1 << 30
 """The offset of a tombstone that a lifecycle rule has left in a replicated bucket is at least this."""
 _POSTPONED = 1 << 31
@@ -74,7 +74,7 @@ def is_replacement(tombstone: Timestamp) -> bool:
 
 
 def is_converted(tombstone: Timestamp) -> bool:
-    """Returns whether a tombstone only records that its version has got the other format."""
+    """Returns whether a tombstone only records that the upgrade has converted its version."""
     return tombstone.offset % _OWN_OFFSETS == CONVERTED_OFFSET
 
 

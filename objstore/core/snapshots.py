@@ -1,7 +1,7 @@
 r"""The names and stored values of a bucket's snapshots. Pure. See doc/decisions/0066-snapshots.md.
 
     \0snapshots\0BUCKET     the hidden container
-        \0\0catalog         the SnapshotCatalog, which the bucket and its versions container repeat in their metadata
+        \0\0catalog         the SnapshotCatalog, which the bucket repeats in its metadata
         \0KEY               the KeyPins of a key that has changed since a snapshot, as the content type
 
 A snapshot has the version that a key's pins name for it. Without such a pin, it has the key's current version.

@@ -1,8 +1,7 @@
-r"""Pure functions for the names under which versions are stored. See doc/formats/objects.md.
+r"""Pure functions for the ids and the names of versions. core/entries.py has the names of entries.
 
-    container c              versions container  \0versions\0c
-    object o, written at t   \0o\0<t inverted>   so that the newest version sorts first
-    legacy, object o         001o/<t>            the three hex digits are the length of the name in bytes
+    in an archive, object o     001o/<t>            the three hex digits are the length of the name in bytes
+    before the upgrade          \0o\0<t inverted>   in the hidden container \0versions\0c, where kept keys still are
 
 The version id that clients see is t, such as `1795232479.96376`, or `null` for an unversioned object.
 """
@@ -29,19 +28,18 @@ EXPIRED_PARAMETER = ";expired=1"
 CHOSEN_ID = "objstore.chosen_version_id"
 """The environ key of a list with the Timestamp of the version that a PUT creates. Its first reader adds it."""
 LINK_TARGET = "x-object-sysmeta-symlink-target"
-"""Stored on every symlink, including the link to a current version: the percent-encoded container/object."""
+"""Stored on every symlink: the percent-encoded container/object."""
 VERSION_LINK = "x-object-sysmeta-versions-symlink"
-"""Marks the link to a current version."""
+"""Marks the link to the current version of a kept key."""
 NULL_MARK = "x-object-sysmeta-objstore-null-version"
-"""Marks a version whose S3 id is `null`: an object written without versioning that S3 has since replaced or deleted."""
+"""Marks the old form of a version whose S3 id is `null`."""
 NULL_PARAMETER = "null_version"
 """The same marker, as a parameter in the etag column of the version's row. Its value is NULL_WRITTEN's, or `true`."""
 NULL_WRITTEN = "x-object-sysmeta-objstore-null-written"
-"""The time at which a null version was written, if that differs from its id, which is the time of its last POST."""
+"""The time at which a null version was written, if that differs from its timestamp."""
 WRITTEN_PARAMETER = "written"
-"""The same time, in the etag column of an object from before versioning that the Swift API has kept as a version."""
+"""The same time, in the etag column of an object from before versioning that became a version before the upgrade."""
 is_plain_time = re.compile(r"[0-9]{10}\.[0-9]{5}").fullmatch
-_QUOTED = quoted(RESERVED)
 _INVERSION = str.maketrans("0123456789", "9876543210")
 """Inverts a timestamp without an offset, which subtracts it from 9999999999.99999."""
 AFTER_IDS = ":"
@@ -58,20 +56,15 @@ def version_name(obj: str, at: Timestamp) -> str:
     return f"{RESERVED}{obj}{RESERVED}{at.inverted().internal}"
 
 
-def quoted_versions(container: str, obj: str) -> str:
-    """Returns the percent-encoded part of a version's path between the account and the inverted timestamp."""
-    return f"/{_QUOTED}versions{_QUOTED}{quoted(container)}/{_QUOTED}{quoted(obj)}{_QUOTED}"
-
-
 def follow_up_timestamp(at: Timestamp) -> Timestamp:
     """Returns the timestamp for a follow-up to a write at `at`. It sorts after that write and before any other."""
     return Timestamp(at.ticks, at.offset + 1)
 
 
 def may_commit_version(stamp: Timestamp) -> bool:
-    """Returns whether a write may be the one that makes a version current, with or without a condition.
+    """Returns whether a write may be a follow_up_timestamp() of a version.
 
-    Such a write has the time at which the version's upload began, so its age does not show that it has ended.
+    Such a write has the time of the version's last change, so its age does not show that it has ended.
     """
     return stamp.offset in (1, 2)
 

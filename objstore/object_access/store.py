@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
-from objstore.authz.object_lock import ROLLS_BACK
 from objstore.authz.removal import KEEPS_CONTENT
 from objstore.core import uploads
 from objstore.core.encryption import ENCRYPTION
@@ -24,7 +23,6 @@ from objstore.core.version_names import CHOSEN_ID, ID_TAKEN, NONCE, NULL_WRITTEN
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import ConflictRule, Environ, WSGIApp
-from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
@@ -111,10 +109,6 @@ Written = Applied | Superseded
 """The write has its place in the order of the name's writes."""
 Overtaken = Superseded | Conflicted
 """Readers do not see the write because of another one."""
-
-
-def is_unopposed(result: WriteResult) -> bool:
-    return not isinstance(result, Overtaken)
 
 
 def is_gone(result: WriteResult) -> bool:
@@ -213,17 +207,12 @@ class ObjectStore:
         content: WriteContent,
         order: Order = None,
         *,
-        before_commit: Check | None = None,
         terms: WriteTerms = NO_TERMS,
     ) -> WriteResult:
-        """Stores an object. before_commit() runs once its condition holds, and may raise OperationRefused."""
-        put, refusals = terms.apply(content.request(environ, name)), list[Response]()
+        put = terms.apply(content.request(environ, name))
         if isinstance(order, AsNewVersion):
             put[_NONCE_KEY] = os.urandom(4).hex()
-        if before_commit is not None:
-            check_before_commit(put, before_commit, refusals.append)
-        result = self._send(put, order)
-        return Refused(result.response) if refusals else result
+        return self._send(put, order)
 
     def post(
         self, environ: Environ, name: ClientPath, headers: Mapping[str, str], order: Order, facts: Environ
@@ -257,17 +246,9 @@ class ObjectStore:
         name: ClientPath,
         order: Order = None,
         *,
-        condition: BeforeCommit | None = None,
-        rolls_back: bool = False,
         terms: WriteTerms = NO_TERMS,
     ) -> WriteResult:
-        """Deletes an object. `rolls_back` says that this request has stored it, so that its lock does not keep it."""
-        delete = internal_environ(environ, "DELETE", path_of(name))
-        if condition is not None:
-            delete[keys.CONDITION] = condition
-        if rolls_back:
-            delete[ROLLS_BACK] = True
-        return self._send(terms.apply(delete), order)
+        return self._send(terms.apply(internal_environ(environ, "DELETE", path_of(name))), order)
 
     def touch(
         self,
@@ -342,19 +323,9 @@ def proposed_id(environ: Environ, clock: Clock) -> Timestamp:
     return next(iter(environ.get(CHOSEN_ID, ())), None) or clock.now()
 
 
-def check_before_commit(
-    put: Environ, check: Check, on_refusal: Callable[[Response], None] = lambda response: None
-) -> None:
+def check_before_commit(put: Environ, check: Check) -> None:
     """Makes a PUT call check() when its body has arrived, after its other callbacks. It raises OperationRefused."""
-
-    def noting() -> None:
-        try:
-            check()
-        except OperationRefused as refused:
-            on_refusal(refused.response)
-            raise
-
-    put[keys.BEFORE_COMMIT] = chained(put.get(keys.BEFORE_COMMIT), noting)
+    put[keys.BEFORE_COMMIT] = chained(put.get(keys.BEFORE_COMMIT), check)
 
 
 def _repeating(environ: Environ, name: ClientPath, stored: Mapping[str, str], more: Mapping[str, str]) -> Environ:

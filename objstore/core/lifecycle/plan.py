@@ -49,10 +49,10 @@ class ListedVersion(NamedTuple):
 
 
 class ListedCurrent(NamedTuple):
-    """The entry under the key itself.
+    """The current object of a key.
 
     changed: The time at which it replaced the previous entry. A change of its tags or metadata does not count.
-    version_id: The version that it links to, or None if it is an object that was written without versioning.
+    version_id: Its id, or None in a bucket without versions.
     """
 
     changed: int
@@ -64,9 +64,9 @@ class ListedCurrent(NamedTuple):
 class DueRemoval(NamedTuple):
     """A removal or a transition that is due, provided that the tags match one of the rules.
 
-    version: The stored version to remove or to expire, or None for an object that was written without versioning.
+    version: The stored version to remove or to expire, or None in a bucket without versions.
     due_s: The time since which all the rules have been due, in Unix seconds.
-    successor: The version whose arrival made this one noncurrent, or None if that was the current entry.
+    successor: The version whose arrival made this one noncurrent, or None if it is the latest one.
     newer: The newest noncurrent versions before this one, which a rule may have to keep.
     """
 
@@ -112,32 +112,30 @@ class LifecyclePlanner:
         found: deque[DueRemoval] = deque(maxlen=DUE_VERSIONS_MAX)
         moving: list[DueRemoval] = []
         movers = [rule for rule in rules if rule.transitions or rule.noncurrent_transitions]
-        linked = successor = None
+        shown = successor = None
         newer: tuple[ListedVersion, ...] = ()
         count = 0
         for version in versions:
             count += 1
             if current is not None and version.id == current.version_id:
-                linked = version
-            elif current is not None or successor is not None:
-                since = successor.written if successor is not None else version.written
-                if current is not None and (successor is None or (current.version_id and linked is None)):
-                    # The version precedes an unversioned object, or is newer than a version that was restored.
-                    since, successor = max(since, current.changed), None
-                found += self._noncurrent(rules, key, current, version, since, successor, newer)
+                shown = version
+            elif successor is not None:
+                found += self._noncurrent(rules, key, current, version, successor, newer)
                 if movers and not version.is_marker and len(moving) < DUE_VERSIONS_MAX:
-                    candidate = TransitionCandidate(since, version.size_bytes, version.storage_class, len(newer))
+                    candidate = TransitionCandidate(
+                        successor.written, version.size_bytes, version.storage_class, len(newer)
+                    )
                     moving += self._transition(movers, candidate, key, current, version, successor)
                 if not version.is_marker and len(newer) < KEPT_VERSIONS_MAX:
                     newer += (version,)
             successor = version
         last: list[DueRemoval] = []
-        if current is not None and (current.version_id is None or linked is not None):
-            last = self._expired(rules, key, current, linked)
+        if current is not None:
+            last = self._expired(rules, key, current, shown)
             if movers:
-                since = current.changed if linked is None else linked.written
-                candidate = TransitionCandidate(since, (linked or current).size_bytes, current.storage_class)
-                moving += self._transition(movers, candidate, key, current, linked)
+                since = current.changed if shown is None else shown.written
+                candidate = TransitionCandidate(since, (shown or current).size_bytes, current.storage_class)
+                moving += self._transition(movers, candidate, key, current, shown)
         elif current is None and count == 1 and successor is not None and successor.is_marker:
             last = self._lone_marker(rules, key, successor)
         return [*reversed(found), *last, *moving] if found or moving else last
@@ -157,17 +155,17 @@ class LifecyclePlanner:
         return [DueRemoval(LifecycleAction.TRANSITION, key, current, version, chosen, due_s, successor)]
 
     def _expired(
-        self, rules: Sequence[LifecycleRule], key: str, current: ListedCurrent, linked: ListedVersion | None
+        self, rules: Sequence[LifecycleRule], key: str, current: ListedCurrent, shown: ListedVersion | None
     ) -> list[DueRemoval]:
-        modified_s = (current.changed if linked is None else linked.written) / TICKS_PER_SECOND
-        size_bytes = (linked or current).size_bytes
+        modified_s = (current.changed if shown is None else shown.written) / TICKS_PER_SECOND
+        size_bytes = (shown or current).size_bytes
         due = [
             (at_s, rule)
             for rule in rules
             if (at_s := rule.expiry_s(modified_s, self.day_s)) is not None
             if at_s <= self.now_s and rule.matches_size(size_bytes)
         ]
-        return [DueRemoval(LifecycleAction.EXPIRE, key, current, linked, *_rules_and_time(due))] if due else []
+        return [DueRemoval(LifecycleAction.EXPIRE, key, current, shown, *_rules_and_time(due))] if due else []
 
     def _noncurrent(
         self,
@@ -175,15 +173,14 @@ class LifecyclePlanner:
         key: str,
         current: ListedCurrent | None,
         version: ListedVersion,
-        since: int,
-        successor: ListedVersion | None,
+        successor: ListedVersion,
         newer: tuple[ListedVersion, ...],
     ) -> list[DueRemoval]:
         due = [
             (at_s, rule)
             for rule in rules
             if rule.removes_versions and len(newer) >= (rule.kept_versions or 0)
-            if (at_s := rule.removal_s(since / TICKS_PER_SECOND, self.day_s)) <= self.now_s
+            if (at_s := rule.removal_s(successor.written / TICKS_PER_SECOND, self.day_s)) <= self.now_s
             if rule.matches_size(version.size_bytes) and not (version.is_marker and rule.tags)
         ]
         if not due:

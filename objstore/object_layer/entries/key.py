@@ -74,7 +74,7 @@ class KeyEntries(NamedTuple):
             return headers.get(SHOWN_ID) or headers[LATEST_MARKER]
         return next((entry.position for entry in self.entries(is_brief=True)), NO_VERSION)
 
-    def multipart_names(self, etag: str, at: Timestamp | None) -> Iterator[PossibleOwner]:
+    def multipart_names(self, etag: str) -> Iterator[PossibleOwner]:
         """Yields each name that may have a multipart object with an S3 ETag, or with any if that is empty."""
         yield PossibleOwner(self.path)  # The current entry may exist before its row does.
         for entry in self.entries():

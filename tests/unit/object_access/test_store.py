@@ -9,7 +9,7 @@ from objstore.http.wsgi.environ import BEFORE_COMMIT, ON_CONFLICT, ConflictRule
 from objstore.http.wsgi.response import page
 from objstore.object_access.contents import DeleteMarker
 from objstore.object_access.errors import OperationRefused, StoreUnavailable
-from objstore.object_access.order import AsNewVersion, Committing, Correcting, Exactly
+from objstore.object_access.order import AsNewVersion, Correcting, Exactly
 from objstore.object_access.store import Applied, Conflicted, InDoubt, ObjectStore, Refused, Superseded
 from objstore.wire.object_read import CHANGED
 from tests.support.clock import SimClock
@@ -36,7 +36,7 @@ def store_with(*responses):
     [
         ("PUT", None, 201, {}, Applied),
         ("PUT", Exactly(AHEAD), 202, {}, Superseded),
-        ("PUT", Committing(AHEAD), 409, {}, Conflicted),
+        ("PUT", Correcting(AHEAD), 409, {}, Conflicted),
         ("PUT", AsNewVersion(AHEAD), 409, {ID_TAKEN: "true"}, Conflicted),
         ("PUT", AsNewVersion(AHEAD), 409, {}, Refused),
         ("PUT", None, 404, {CHANGED: AHEAD.internal}, Refused),
@@ -62,25 +62,16 @@ def test_a_write_that_its_callback_stops_is_refused_whatever_the_status():
     assert isinstance(store_with(page(201))[0].write({}, KEY, DeleteMarker(), before_commit=unavailable), Refused)
 
 
-@pytest.mark.parametrize("order", [Committing(AHEAD), Committing(AHEAD, is_conditional=True), Correcting(AHEAD)])
-def test_a_link_directly_follows_its_predecessor_although_the_clock_is_behind(order):
+def test_a_correction_directly_follows_its_predecessor_although_the_clock_is_behind():
     store, requests = store_with(page(204))
-    store.delete({}, KEY, order)
+    store.delete({}, KEY, Correcting(AHEAD))
     assert AHEAD < Timestamp.parse(requests[0]["HTTP_X_TIMESTAMP"]) < Timestamp(AHEAD.ticks + 2)
 
 
 def test_the_order_of_a_request_does_not_apply_to_the_steps_that_it_causes():
     store, requests = store_with(page(201))
-    store.write({ON_CONFLICT: ConflictRule.TENTATIVE, "HTTP_X_TIMESTAMP": AHEAD.internal}, KEY, DeleteMarker())
+    store.write({ON_CONFLICT: ConflictRule.UNIQUE, "HTTP_X_TIMESTAMP": AHEAD.internal}, KEY, DeleteMarker())
     assert not requests[0].keys() & {ON_CONFLICT, "HTTP_X_TIMESTAMP"}
-
-
-@pytest.mark.parametrize(("taken", "expected"), [(1, Applied), (2, Applied), (3, Conflicted)])
-def test_a_version_whose_id_is_taken_tries_later_ones(taken, expected):
-    store, requests = store_with(*[page(409, headers={ID_TAKEN: "true"})] * taken, page(201))
-    at, result = store.add_version({}, KEY, DeleteMarker(), AHEAD)
-    ids = [Timestamp.parse(request["HTTP_X_TIMESTAMP"]) for request in requests]
-    assert type(result) is expected and ids == sorted(set(ids)) and (ids[0], ids[-1]) == (AHEAD, at)
 
 
 def test_the_first_time_after_a_change_leaves_no_tick_between_them():

@@ -213,7 +213,7 @@ class FlowCopier:
         left = self.sender.send(rules, [each for each in nominations if each.key not in large])
         left |= {each: POSTPONED for each in nominations if each.key in large}
         if left:
-            entries = [self._after(BacklogEntry(each, point_s), result, point_s) for each, result in left.items()]
+            entries = [self._after(BacklogEntry(each, point_s), result) for each, result in left.items()]
             self._state.change_backlog(self.flow, entries)
             self.has_backlog, self._backlog_s = True, -math.inf
 
