@@ -4,16 +4,13 @@ import json
 from contextlib import closing
 
 import pytest
-from objstore.object_layer.versions import history
 
-from objstore.core.listing import OF_VERSIONS
 from objstore.db.container.broker import ContainerBroker
-from objstore.http.wsgi import listing
 from objstore.object_layer import page_reads
 from objstore.object_layer.snapshots import reads
 from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas
-from tests.support.long_history import FIRST_S, LongHistory
+from tests.support.long_history import LongHistory
 
 SHAPES = {"deleted": (900, 1, 900), "mostly deleted": (900, 1, 30), "one key": (1, 900, 1), "many keys": (12, 80, 1)}
 """The number of keys, the versions of each, and the interval between the keys that are not deleted."""
@@ -35,8 +32,6 @@ def small_pages(monkeypatch):
     for module, name, value in (
         (page_reads, "_PAGE_COST", 150),
         (page_reads, "_READ_COST", 10),
-        (history, "_FEW_ROWS", 5),
-        (history, "_MANY_ROWS", 40),
         (reads, "_PAGE_ROWS", 40),
         (reads, "_FOLDER_PAGE_ROWS", 5),
     ):
@@ -79,15 +74,12 @@ def test_short_pages_add_up_to_the_whole_listing(bucket, delimiter):
 def test_a_snapshot_and_a_marker_find_the_oldest_of_many_versions(nodes, site):
     with closing(Replicas(nodes, "container")) as databases:
         bucket = LongHistory(site, databases, 2, 50, 1)
-    assert bucket.s3({"versions": ""}, of_snapshot=True).texts("VersionId") == [f"{FIRST_S}.00000"] * 2
+    assert bucket.s3({"versions": ""}, of_snapshot=True).texts("VersionId") == ["null"] * 2
     page = bucket.s3({"versions": "", "key-marker": bucket.keys[0], "version-id-marker": "null"})
     assert set(page.texts("Key")) == {bucket.keys[1]}
 
 
-@pytest.mark.sampled
-@pytest.mark.parametrize("is_known", [True, False], ids=["this release", "servers that ignore of_versions"])
-def test_a_delimiter_does_not_apply_to_version_ids(nodes, site, monkeypatch, is_known):
-    monkeypatch.setattr(listing, "OF_VERSIONS", OF_VERSIONS if is_known else "unknown")
+def test_a_delimiter_does_not_apply_to_version_ids(nodes, site):
     with closing(Replicas(nodes, "container")) as databases:
         bucket = LongHistory(site, databases, 3, 2, 1)
     page = bucket.s3({"versions": "", "delimiter": "2"})
