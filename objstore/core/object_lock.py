@@ -1,12 +1,12 @@
 """The rules of S3's object lock, and the form in which locks are stored. Pure. See doc/decisions/0034-object-lock.md.
 
     a bucket                 X-Container-Sysmeta-Objstore-Lock          enabled | GOVERNANCE 30 Days
-    its versions container   X-Container-Sysmeta-Objstore-Locked        true
+    its kept keys' container X-Container-Sysmeta-Objstore-Locked        true
     its account              X-Account-Sysmeta-Objstore-Locks           true
     a version                X-Object-Transient-Sysmeta-S3-Lock         COMPLIANCE 1893456000000 ON
 
 The fields of a version's lock are the mode, the end of the retention in Unix milliseconds, and the legal hold. A field
-that is not set is `-`. Only objects in a versions container have locks.
+that is not set is `-`.
 """
 
 import re
@@ -25,7 +25,7 @@ DAYS, YEARS = "Days", "Years"
 PERIOD_MAX = {DAYS: 36_500, YEARS: 100}
 
 BUCKET_LOCK, VERSIONS_LOCKED, ACCOUNT_LOCKS = "objstore-lock", "objstore-locked", "objstore-locks"
-"""The names of the system metadata of a bucket, of its versions container and of its account."""
+"""The names of the system metadata of a bucket, of the hidden container of its kept keys and of its account."""
 LOCK = "x-object-transient-sysmeta-s3-lock"
 LOCK_KEY = environ_key(LOCK)
 REQUESTED_LOCK_KEY = environ_key("x-object-sysmeta-objstore-requested-lock")

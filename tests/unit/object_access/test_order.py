@@ -5,7 +5,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.object_access.order import Correcting, timestamp_for
 
 
-def test_many_promotions_of_one_key_never_look_like_a_move_between_policies():
+def test_many_corrections_of_one_key_never_look_like_a_move_between_policies():
     stamp = Timestamp(1, 1)
     for _ in range(2000):
         earlier, stamp = stamp, timestamp_for(Correcting(stamp), stamp, is_deletion=False)

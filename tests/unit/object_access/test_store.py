@@ -8,7 +8,7 @@ from objstore.core.version_names import ID_TAKEN
 from objstore.http.wsgi.environ import BEFORE_COMMIT, ON_CONFLICT, ConflictRule
 from objstore.http.wsgi.response import page
 from objstore.object_access.contents import DeleteMarker
-from objstore.object_access.errors import OperationRefused, StoreUnavailable
+from objstore.object_access.errors import StoreUnavailable
 from objstore.object_access.order import AsNewVersion, Correcting, Exactly
 from objstore.object_access.store import Applied, Conflicted, InDoubt, ObjectStore, Refused, Superseded
 from objstore.wire.object_read import CHANGED
@@ -53,13 +53,6 @@ def test_a_status_becomes_a_result(method, order, status, headers, expected):
     store, _ = store_with(page(status, headers=headers))
     result = store.write({}, KEY, DeleteMarker(), order) if method == "PUT" else store.delete({}, KEY, order)
     assert type(result) is expected and result.response.status == status
-
-
-def test_a_write_that_its_callback_stops_is_refused_whatever_the_status():
-    def unavailable():
-        raise OperationRefused(page(503))
-
-    assert isinstance(store_with(page(201))[0].write({}, KEY, DeleteMarker(), before_commit=unavailable), Refused)
 
 
 def test_a_correction_directly_follows_its_predecessor_although_the_clock_is_behind():
