@@ -2,14 +2,12 @@ import pytest
 
 from objstore.core.policy import ErasureScheme
 from tests.support.storage_classes import CLASSES, ClassWorld
-from tests.support.storage_nodes import FILES, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
-_HOMES = {"packed": {}, "files": {"engine": FILES}, "coded": {"scheme": ErasureScheme(2, 2, segment_size=4096)}}
+_HOMES = {"copies": {}, "coded": {"scheme": ErasureScheme(2, 2, segment_size=4096)}}
 
 
-@pytest.fixture(
-    scope="module", params=["packed", *(pytest.param(name, marks=pytest.mark.long) for name in ("files", "coded"))]
-)
+@pytest.fixture(scope="module", params=["copies", pytest.param("coded", marks=pytest.mark.long)])
 def nodes(request, tmp_path_factory):
     with StorageNodes(tmp_path_factory.mktemp("classes"), classes=CLASSES, **_HOMES[request.param]) as running:
         yield running
