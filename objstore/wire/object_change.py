@@ -35,7 +35,6 @@ from objstore.wire.header_values import Header
 from objstore.wire.stubs import REPLACED_STUB
 
 CLEANS_QUEUE = "x-backend-clean-expiring-object-queue"
-NEXT_PART_POWER = "x-backend-next-part-power"
 REPLICATION = "x-backend-replication"
 TYPE = "x-backend-content-type"
 REPLICATED_HEADERS = "x-backend-replication-headers"

@@ -10,7 +10,7 @@
     < 200, 206, 304, 412, 416; with all stored headers, including system metadata
     < X-Timestamp                                             the last change, as clients see it
     < X-Backend-Timestamp                                     the same, with the offset that daemons may add
-    < X-Backend-Data-Timestamp, X-Backend-Durable-Timestamp   the body's; they differ only with erasure coding
+    < X-Backend-Data-Timestamp                                that of the body
     < X-Backend-Objstore-Verified: yes                        each byte of the body is verified before it is sent, so
                                                               another replica may continue it if it breaks off
 
@@ -36,7 +36,6 @@ ETAG_IS_AT = "x-backend-etag-is-at"
 WHOLE_IF_PRESENT = "x-backend-ignore-range-if-metadata-present"
 OPEN_EXPIRED = "x-backend-open-expired"
 CHANGED, WRITTEN = "x-backend-timestamp", "x-backend-data-timestamp"
-DURABLE = "x-backend-durable-timestamp"
 VERIFIED = "x-backend-objstore-verified"
 VERSIONS = "x-objstore-versions"
 """Lists the fragments that a drive has (fragments.py)."""
@@ -65,7 +64,7 @@ def add_timestamps(headers: dict[str, str], changed: Timestamp, written: Timesta
     headers["last-modified"] = changed.http_date
     headers["x-timestamp"] = changed.normal
     headers[CHANGED] = changed.internal
-    headers[WRITTEN] = headers[DURABLE] = written.internal
+    headers[WRITTEN] = written.internal
 
 
 def not_found_headers(deleted: Timestamp | None) -> dict[str, str]:

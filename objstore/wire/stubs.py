@@ -4,4 +4,3 @@
 """
 
 REPLACED_STUB = "x-backend-objstore-replaced-stub"
-PROXY_AGENT, AGENT_MARK = "proxy-server", " stubs"

@@ -12,12 +12,21 @@ POLICIES = Policies([Policy(0, "gold", is_default=True), Policy(1, "tin")])
 UNPACED = {"files_per_second": "0", "bytes_per_second": "0", "zero_byte_files_per_second": "1000000"}
 
 
-def make_auditor(root, clock, fs=None, watchers=(), policies=POLICIES, **settings):
+def make_auditor(root, clock, fs=None, watchers=(), policies=POLICIES, power=None, **settings):
+    """power: That of the ring. Without one, the auditor sees only files, in whatever partition they are."""
     found, problems = ObjectAuditorSettings.from_pairs(UNPACED | settings)
     assert not problems
     devices = Devices(root, mount_check=False)
     return ObjectAuditor(
-        found, devices, policies, SECRETS, clock, fs=fs, watchers=watchers, shuffle=list.sort, part_power=lambda _: 0
+        found,
+        devices,
+        policies,
+        SECRETS,
+        clock,
+        fs=fs,
+        watchers=watchers,
+        shuffle=list.sort,
+        part_power=lambda _: power,
     )
 
 

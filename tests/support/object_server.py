@@ -11,6 +11,7 @@ from objstore.core.errors import ClientDisconnected
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import environ_key
 from objstore.core.limits import Limits
+from objstore.core.part_power import partition_at
 from objstore.core.policy import Policies, Policy
 from objstore.http.body import TransferBody
 from objstore.object.app import build, engine_context
@@ -122,7 +123,10 @@ class Answer:
 
 
 class ObjectNode:
-    """One object server under `root`, with the named drives. Its engine places objects by `part_power`."""
+    """One object server under `root`, with the named drives.
+
+    part_power: That of its ring. Without one, it stores every object as files, in the partition of its path.
+    """
 
     def __init__(
         self,
@@ -135,13 +139,14 @@ class ObjectNode:
         accepts_rows: bool = True,
         secrets: HashSecrets = SECRETS,
         policies: Policies = POLICIES,
-        part_power: int = 0,
+        part_power: int | None = 0,
         **settings: str,
     ) -> None:
         self.root = root
         self.clock = clock or SimClock(1_795_238_400.0)
         self.delivery = RecordingDelivery(accepts=accepts_rows)
         self.secrets = secrets
+        self.part_power = part_power
         for device in devices:
             (root / device).mkdir(parents=True, exist_ok=True)
         pairs = {"devices": str(root), "mount_check": "no", "fallocate_reserve": "0", **settings}
@@ -191,7 +196,13 @@ class ObjectNode:
     def directory(self, path: str, policy_index: int = 0) -> Path:
         address = self.address(path, policy_index)
         top = "objects" if policy_index == 0 else f"objects-{policy_index}"
-        return self.root / address.device / top / address.partition / address.suffix / address.hash_hex
+        partition = address.partition if self.part_power is None else partition_at(address.hash_hex, self.part_power)
+        return self.root / address.device / top / str(partition) / address.suffix / address.hash_hex
+
+    def names(self, path: str) -> list[str]:
+        """Returns the names of an object's records and files."""
+        address = self.address(path)
+        return sorted(self.engine.drive(address.device, 0).look(address).names)
 
 
 def _collect(response: Iterable[bytes], iterate: bool) -> tuple[bytes, Exception | None]:

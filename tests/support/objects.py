@@ -13,6 +13,7 @@ from objstore.storage.engine import Engine, WriteSettings
 from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.outbox.store import Outbox
 from objstore.storage.packed.engine import PackedEngine
+from objstore.storage.packed.writer import PackedWriter
 from objstore.storage.resolve import META
 from tests.support.clock import SimClock
 
@@ -36,6 +37,11 @@ def make_address(
 class FileWritingEngine(PackedEngine):
     """Writes small objects as files too, as they are on the drives of an upgraded store. Its batches still pack."""
 
+    def create(self, address, size_bytes):
+        writer = PackedWriter(self, self.drive(address.device, address.policy_index), address)
+        writer.use_file(size_bytes)
+        return writer
+
     def _add(self, address, name, *arguments):
         has_records = self.drive(address.device, address.policy_index).has_records(address)
         return has_records and name.endswith(META) and super()._add(address, name, *arguments)
@@ -45,7 +51,7 @@ def make_disk_engine(
     root: Path, clock: SimClock | None = None, fs: Fs | None = None, settings: WriteSettings | None = None
 ) -> PackedEngine:
     """Returns an engine without a ring, which writes every object as files, in the partition of its address."""
-    return make_packed_engine(root, clock, fs, power=None, settings=settings)
+    return make_packed_engine(root, clock, fs, power=None, writes_files=True, settings=settings)
 
 
 def make_memory_engine(root: Path, clock: SimClock | None = None) -> MemoryEngine:

@@ -72,7 +72,7 @@ class LateWrites:
             return True
         with suppress(DomainError):
             null = context.null_address(address._replace(name=whole_key(key_of(address.name))))
-            page = context.threads.read_short(address.device, context.key_engine(null).entry_page, null, ZERO)
+            page = context.threads.read_short(address.device, context.engine(null).entry_page, null, ZERO)
             return page.greatest == own
         return False
 

@@ -87,7 +87,7 @@ def _state_of(stored: StoredObject | Absent) -> dict[str, str] | None:
         return not_found_headers(stored.timestamp)
     if "x-delete-at" in stored.headers or BODY_OF in stored.headers:
         return None
-    headers = object_headers(stored, is_for_swift=False)
+    headers = object_headers(stored)
     headers[CONTENT_LENGTH] = str(stored.object_size)
     if stored.fragment is None:
         return headers

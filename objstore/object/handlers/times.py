@@ -60,7 +60,7 @@ def times_response(context: ObjectContext, address: ObjectAddress) -> Response:
     primaries = context.primaries(address)
     if names_whole_key(address):
         null = context.null_address(address)
-        read = context.key_engine(null).latest_entry
+        read = context.engine(null).latest_entry
         sync_headers, latest = context.threads.read_short(address.device, context.read_vouched, null, read)
         headers, live = {**sync_headers, **primaries, KEY_HEAD: latest.head.dump()}, latest.live
         if not latest.head.position:

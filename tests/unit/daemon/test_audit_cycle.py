@@ -112,7 +112,7 @@ def run(the_pass, settings, clock, *, passes=1, days=1000, job_cpu_s=100):
 
 def audit_objects(root, clock, engine, reads, settings=GENERATED, **limits):
     values = DEFAULT_RATES | settings
-    auditor = make_auditor(root, clock, watchers=[reads], engine=engine, **values)
+    auditor = make_auditor(root, clock, watchers=[reads], power=0 if engine == "packed" else None, **values)
     return run(auditor, ObjectAuditorSettings.from_pairs(values)[0], clock, **limits)
 
 
@@ -180,7 +180,7 @@ def test_objects_that_compaction_moves_during_a_cycle_are_read_too(monkeypatch, 
     store, reads = fill(tmp_path, clock, "packed"), Reads(clock)
     for number in range(0, COUNT, 2):
         packed.store(store, number, b"again", packed.NOW + 1)
-    auditor = make_auditor(tmp_path, clock, watchers=[reads], engine="packed")
+    auditor = make_auditor(tmp_path, clock, watchers=[reads], power=0)
     jobs = list(auditor.jobs(EVERYTHING))
     packed.maintain(store)
     for job in jobs:

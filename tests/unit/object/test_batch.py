@@ -49,9 +49,7 @@ def test_deletions_are_done_and_each_has_its_condition(node):
         node, delete("a", x_if_delete_at="1795238450"), delete("b", x_if_delete_at="1795238451"), delete("c")
     )
     assert [status for status, _ in answers] == [204, 412, 404]
-    names = {
-        name: sorted(file.suffix for file in node.directory(f"/sdb1/5/AUTH_a/c/{name}").glob("*")) for name in "abc"
-    }
+    names = {name: [each[16:] for each in node.names(f"/sdb1/5/AUTH_a/c/{name}")] for name in "abc"}
     assert names == {"a": [".ts"], "b": [".data"], "c": [".ts"]}
 
 

@@ -40,7 +40,8 @@ def test_bodies_follow_the_order_of_the_request(node, iterate):
     assert answer.headers["content-length"] == str(len(answer.body))
 
 
-def test_each_has_a_partition_of_its_own(node):
+def test_each_has_a_partition_of_its_own(tmp_path):
+    node = ObjectNode(tmp_path, part_power=None)
     node.put("/sdb1/5/AUTH_a/c/a", b"one")
     node.put("/sdb1/6/AUTH_a/c/b", b"two")
     answer = collect(node, [row("a", b"one"), row("b", b"two", "6"), row("b", b"two", "5")])
@@ -76,6 +77,7 @@ NOT_HERE = {
 
 
 @pytest.mark.parametrize("how", NOT_HERE)
+@pytest.mark.usefixtures("only_files")
 def test_what_a_get_would_not_give_so_is_not_here_and_the_others_are(node, how):
     node.put("/sdb1/5/AUTH_a/c/before", b"one")
     node.put("/sdb1/5/AUTH_a/c/after", b"three")
@@ -99,6 +101,7 @@ def test_many_bytes_are_sent_one_object_after_the_other(node, iterate):
 
 
 @pytest.mark.parametrize("iterate", [False, True])
+@pytest.mark.usefixtures("only_files")
 def test_of_many_bytes_none_that_are_damaged_are_sent(node, iterate):
     for name, body in LARGE.items():
         node.put(f"/sdb1/5/AUTH_a/c/{name}", body)
@@ -109,6 +112,7 @@ def test_of_many_bytes_none_that_are_damaged_are_sent(node, iterate):
     assert not node.directory("/sdb1/5/AUTH_a/c/b").exists()
 
 
+@pytest.mark.usefixtures("only_files")
 def test_what_is_damaged_is_set_aside(node):
     damaged(node)
     collect(node, [row("o", b"two")])

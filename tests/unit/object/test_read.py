@@ -2,6 +2,7 @@
 
 import errno
 import hashlib
+import json
 import os
 import threading
 from functools import partial
@@ -57,6 +58,7 @@ def test_bodies_of_all_sizes(node, body, iterate):
 
 
 @pytest.mark.parametrize("size", [4096, 700_000])
+@pytest.mark.usefixtures("only_files")
 def test_a_body_that_is_not_cached_is_read_by_a_thread_of_its_device(node, monkeypatch, size):
     node.put(PATH, b"y" * size)
     monkeypatch.setattr(FileBody, "readinto_cached", lambda self, buffer, offset: None)
@@ -85,6 +87,7 @@ def test_a_read_does_not_wait_behind_the_hashing_of_partitions(tmp_path, monkeyp
 @pytest.mark.parametrize("damage", [flip(0), flip(2000), flip(-1), zeroes], ids=["first", "middle", "last", "zeroes"])
 @pytest.mark.parametrize("by", ["crc", "md5"])
 @pytest.mark.parametrize("size", [4096, 65536, 65537, 700_000])
+@pytest.mark.usefixtures("only_files")
 def test_threat_wrong_bytes_a_small_damaged_object_is_never_answered(node, damage, by, size):
     node.put(PATH, b"z" * size)
     if by == "md5":
@@ -97,6 +100,7 @@ def test_threat_wrong_bytes_a_small_damaged_object_is_never_answered(node, damag
 
 @pytest.mark.parametrize("size", [5_000, 500_000])
 @pytest.mark.parametrize("wanted", ["bytes=0-99", "bytes=1000-", "bytes=0-9,2000-2009"])
+@pytest.mark.usefixtures("only_files")
 def test_threat_wrong_bytes_no_range_of_a_small_damaged_object_is_answered(node, wanted, size):
     """Without block checksums, the whole object is one block."""
     node.put(PATH, os.urandom(size))
@@ -112,6 +116,7 @@ def test_threat_wrong_bytes_no_range_of_a_small_damaged_object_is_answered(node,
 @pytest.mark.parametrize("damage", [flip(0), flip(5_000_000), flip(-1)], ids=["first", "middle", "last"])
 @pytest.mark.parametrize("by", ["crc", "md5"])
 @pytest.mark.parametrize("iterate", [False, True], ids=["transfer", "iterate"])
+@pytest.mark.usefixtures("only_files")
 def test_threat_wrong_bytes_a_large_damaged_object_is_never_completed(node, damage, by, iterate):
     node.put(PATH, LARGE)
     if by == "md5":
@@ -124,6 +129,7 @@ def test_threat_wrong_bytes_a_large_damaged_object_is_never_completed(node, dama
     assert node.call("GET", PATH).status == 503
 
 
+@pytest.mark.usefixtures("only_files")
 def test_md5_is_checked_only_as_often_as_asked(tmp_path):
     node = ObjectNode(tmp_path, etag_validate_pct="0")
     node.put(PATH, b"z" * 4096)
@@ -133,6 +139,7 @@ def test_md5_is_checked_only_as_often_as_asked(tmp_path):
 
 
 @pytest.mark.parametrize("change", [lambda data: data[:-1], lambda data: data + b"!"], ids=["short", "long"])
+@pytest.mark.usefixtures("only_files")
 def test_a_file_of_the_wrong_size_is_quarantined_by_any_read(node, change):
     node.put(PATH, b"hello")
     file = data_file(node)
@@ -189,7 +196,7 @@ class TestExpiry:
 
     def test_deleting_it_is_404_and_leaves_a_tombstone(self, expired):
         assert expired.call("DELETE", PATH, {"x-timestamp": "1795238460.00000"}).status == 404
-        assert [path.suffix for path in expired.directory(PATH).iterdir()] == [".ts"]
+        assert [name[-3:] for name in expired.names(PATH)] == [".ts"]
 
     @pytest.mark.parametrize("moment", ["1795238450", "1795238450.00000"], ids=["ours", "swift's"])
     def test_the_expirer_deletes_it_with_its_own_time(self, expired, moment):
@@ -209,6 +216,7 @@ def test_descriptors_are_closed_whatever_happens(node):
     """Ceph CVE-2019-3821: descriptors that leak at every broken answer."""
     node.put(PATH, LARGE)
     node.put("/sdb1/5/AUTH_a/c/small", b"x")
+    node.call("GET", "/sdb1/5/AUTH_a/c/small")  # The volume stays open.
     before = open_descriptors()
     for _ in range(3):
         for headers in ({}, {"range": "bytes=0-1"}, {"range": "bytes=0-1,4-5"}, {"if-match": "x"}):
@@ -222,15 +230,13 @@ def test_descriptors_are_closed_whatever_happens(node):
 
 
 def test_replicate(node):
-    from objstore.core import pickles
-
     node.put(PATH, b"hello")
     suffix = node.address(PATH).suffix
-    answer = node.call("REPLICATE", "/sdb1/5")
-    assert pickles.loads(answer.body) == {suffix: hashlib.md5(b"1795238400.00000.data").hexdigest()}
-    assert pickles.loads(node.call("REPLICATE", f"/sdb1/5/{suffix}-fff").body) is None
-    assert pickles.loads(node.call("REPLICATE", "/sdb1/6").body) == {}
-    assert pickles.loads(node.call("REPLICATE", "/sdb1/abc").body) == {}
+    answer = node.call("REPLICATE", "/sdb1/0")
+    assert json.loads(answer.body) == {suffix: hashlib.md5(b"1795238400.00000.data").hexdigest()}
+    assert node.call("REPLICATE", f"/sdb1/0/{suffix}-fff").status == 200
+    assert json.loads(node.call("REPLICATE", "/sdb1/6").body) == {}
+    assert json.loads(node.call("REPLICATE", "/sdb1/abc").body) == {}
     assert node.call("REPLICATE", "/sdz/5").status == 507
     assert node.call("REPLICATE", "/sdb1/5", {"x-backend-storage-policy-index": "9"}).status == 503
 

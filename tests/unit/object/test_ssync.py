@@ -54,11 +54,6 @@ def request(method, at, **headers):
     return f"{method} {NAME}\r\nX-Timestamp: {at}\r\n{head}\r\n"
 
 
-def names(node):
-    directory = node.directory(PATH)
-    return sorted(path.name for path in directory.iterdir()) if directory.is_dir() else []
-
-
 def test_an_object_is_stored_with_its_metadata_and_without_container_rows(node):
     answer = say(node, put(X_Object_Meta_A="1", X_Object_Sysmeta_B="2", X_Delete_At="1795239000"), f"{HASH} {AT}\r\n")
     assert answer.body.decode() == WANTS_ALL + DONE
@@ -75,7 +70,7 @@ def test_cve_2026_50221_a_peer_cannot_have_a_server_call_others(node, tmp_path):
         "X_Backend_Obj_Metadata_Footer": "yes", "If_None_Match": "*", "X_Backend_Next_Part_Power": "9",
     }  # fmt: skip
     say(node, put(at=AT) + put(at=LATER, X_Delete_At="1795239000", **orders))
-    assert names(node) == [f"{LATER}.data"]
+    assert node.names(PATH) == [f"{LATER}.data"]
     assert node.delivery.rows == [] and not (tmp_path / "sdb1" / "async_pending").exists()
     say(node, request("DELETE", "1795238430.00000", X_Container_Host="10.0.0.1:80", X_Container_Device="sda"))
     assert node.delivery.rows == [] and not (tmp_path / "sdb1" / "async_pending").exists()
@@ -84,9 +79,9 @@ def test_cve_2026_50221_a_peer_cannot_have_a_server_call_others(node, tmp_path):
 def test_posts_and_deletes_are_stored(node):
     say(node, put())
     assert say(node, request("POST", LATER, X_Object_Meta_New="1")).body.decode().endswith(DONE)
-    assert names(node) == [f"{AT}.data", f"{LATER}.meta"]
+    assert node.names(PATH) == [f"{AT}.data", f"{LATER}.meta"]
     assert say(node, request("DELETE", "1795238420.00000")).body.decode().endswith(DONE)
-    assert names(node) == ["1795238420.00000.ts"]
+    assert node.names(PATH) == ["1795238420.00000.ts"]
 
 
 def test_what_is_here_and_newer_stays_and_is_no_failure(node):
@@ -94,7 +89,7 @@ def test_what_is_here_and_newer_stays_and_is_no_failure(node):
     assert say(node, put(b"older", AT)).body.decode().endswith(DONE)
     assert say(node, request("DELETE", AT)).body.decode().endswith(DONE)
     assert say(node, request("POST", AT, X_Object_Meta_Old="1")).body.decode().endswith(DONE)
-    assert names(node) == [f"{LATER}.data"]
+    assert node.names(PATH) == [f"{LATER}.data"]
 
 
 REFUSED = {
@@ -118,25 +113,25 @@ def test_an_object_that_cannot_be_stored_is_said_to_the_sender(node, update):
     answer = say(node, update)
     said = answer.body.decode("latin-1")
     assert ":ERROR: 500" in said and DONE not in said
-    assert not any(name.endswith(".data") for name in names(node))
+    assert not any(name.endswith(".data") for name in node.names(PATH))
 
 
 def test_a_body_that_has_the_crc32c_of_its_metadata_is_stored_with_it(node):
     crc = crc_text(crc32c(b"hello"))
     assert say(node, put(X_Object_Sysmeta_Objstore_Crc32c=crc)).body.decode().endswith(DONE)
-    assert names(node) == [f"{AT}.data"]
+    assert node.names(PATH) == [f"{AT}.data"]
 
 
 def test_others_are_stored_beside_one_that_is_refused(node):
     answer = say(node, put(ETag="0" * 32) + put(b"right", LATER))
     assert ":ERROR: 500" in answer.body.decode()
-    assert names(node) == [f"{LATER}.data"]
+    assert node.names(PATH) == [f"{LATER}.data"]
 
 
 def test_too_many_failures_end_a_conversation_early(node):
     answer = say(node, put(ETag="0" * 32) * 2 + put(b"right", LATER))
     assert "too many failures" in answer.body.decode()
-    assert names(node) == []
+    assert node.names(PATH) == []
 
 
 BROKEN = {
@@ -160,14 +155,14 @@ def test_what_is_no_request_ends_the_conversation(node, update):
     answer = say(node, update)
     assert ":ERROR: 0" in answer.body.decode()
     assert answer.broke is not None, "the connection must be closed"
-    assert names(node) == []
+    assert node.names(PATH) == []
 
 
 def test_a_body_that_is_cut_short_stores_nothing(node):
     text = f":MISSING_CHECK: START\r\n:MISSING_CHECK: END\r\n:UPDATES: START\r\n{put(b'hello')}"[:-2]
     answer = node.call("SSYNC", f"/sdb1/{PARTITION}", {}, LineBody([text.encode()], cut=True))
     assert answer.broke is not None
-    assert not any(name.endswith(".data") for name in names(node))
+    assert not any(name.endswith(".data") for name in node.names(PATH))
 
 
 @pytest.mark.parametrize("offer", [f"{'0' * 32} {AT}", f"../../../../etc/passwd {AT}", "x" * 5000, f"{HASH} {AT} m:zz"])
@@ -190,11 +185,11 @@ def test_a_conversation_about_a_partition_that_is_none_stores_nothing(node, tmp_
 
 def test_a_partition_is_replicated_by_one_at_a_time(node):
     say(node, put())
-    lock = node.directory(PATH).parents[1] / ".lock-replication"
+    lock = node.root / "sdb1" / "objects" / f".lock-replication-{node.address(PATH).partition}"
     with lock.open("a") as held:
         fcntl.flock(held, fcntl.LOCK_EX)
         assert ":ERROR: 0" in say(node, put(at=LATER)).body.decode()
-    assert names(node) == [f"{AT}.data"]
+    assert node.names(PATH) == [f"{AT}.data"]
 
 
 CONFIRM = {"x_backend_objstore_confirm": "yes"}
@@ -205,12 +200,13 @@ def test_a_whole_object_is_confirmed(node):
     assert "dm" not in say(node, offers=f"{HASH} {AT}\r\n", **CONFIRM).body.decode()
 
 
+@pytest.mark.usefixtures("only_files")
 def test_a_damaged_object_is_set_aside_and_wanted_again(node, tmp_path):
     say(node, put())
     (node.directory(PATH) / f"{AT}.data").write_bytes(b"hel")
     assert "dm" not in say(node, offers=f"{HASH} {AT}\r\n").body.decode()
     assert f"{HASH} dm" in say(node, offers=f"{HASH} {AT}\r\n", **CONFIRM).body.decode()
-    assert names(node) == []
+    assert node.names(PATH) == []
     assert list((tmp_path / "sdb1" / "quarantined" / "objects").iterdir())
 
 

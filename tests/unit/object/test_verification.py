@@ -22,7 +22,7 @@ VERIFIED = "x-backend-objstore-verified"
 
 
 @pytest.fixture
-def node(tmp_path):
+def node(tmp_path, only_files):
     return ObjectNode(tmp_path)
 
 

@@ -50,8 +50,8 @@ def refusing(_):
     return lambda node: Reply(node, 403, {})
 
 
-def of_swift(_):
-    return lambda node: Reply(node, 200, {"content-type": "text/html"}, b"a pickle")
+def of_another_kind(_):
+    return lambda node: Reply(node, 200, {"content-type": "text/html"}, b"0 2 3")
 
 
 class Node:
@@ -109,9 +109,9 @@ def test_who_does_a_part_is_asked_for_the_rest(node):
     assert [asked for asked in node.peers.asked if asked[0] == 3] == [(3, (2, 3, 6, 7)), (3, (7,))]
 
 
-def test_servers_that_know_nothing_of_it_stand_in_nobodys_way(node):
-    node.peers.answers[1] = of_swift
-    assert (node.run_pass(), node.has()) == (0, ASSIGNED)
+def test_a_response_of_another_kind_confirms_nothing(node):
+    node.peers.answers[1] = of_another_kind
+    assert (node.run_pass(), node.has()) == (4, {2, 6})
 
 
 def test_a_partition_that_the_rings_bring_has_to_arrive_and_one_they_take_has_to_come_back(tmp_path):

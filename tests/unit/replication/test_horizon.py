@@ -125,7 +125,7 @@ def test_a_node_with_a_lower_age_also_waits(nodes, age_s):
     assert 0 < nodes.reclaims_before() <= began_s - backdated_s
 
 
-def test_a_server_of_another_release_is_not_waited_for(nodes):
+def test_a_server_without_the_recon_filter_is_not_waited_for(nodes):
     nodes.responses = {3: (404, b"")}
     nodes.clock.advance(10 * DAY_S)
     nodes.run(3, range(3))

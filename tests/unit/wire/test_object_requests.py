@@ -16,13 +16,6 @@ def test_who_is_told_nothing_cleans_the_queue(value, cleans):
     assert object_change.cleans_queue({object_change.CLEANS_QUEUE: value}.get) is cleans
 
 
-@pytest.mark.parametrize(
-    ("text", "power"), [(None, None), ("", None), ("11", 11), ("0", None), ("33", None), ("-1", None), ("x", None)]
-)
-def test_the_next_part_power_is_one_that_a_ring_can_have(text, power):
-    assert object_change.next_part_power({object_change.NEXT_PART_POWER: text}.get) == power
-
-
 def test_the_expirer_deletes_what_was_to_go_then():
     header = object_change.expiration(ts(1795238402)).get
     assert object_change.if_delete_at(header) == 1795238402

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.core.errors import BadRequest
-from objstore.wire.update_targets import CONTAINER, FOOTERS, QUEUE, UpdateTarget, decode, encode, shard_path, targets_of
+from objstore.wire.update_targets import CONTAINER, QUEUE, UpdateTarget, decode, encode, shard_path, targets_of
 from tests.support.rings import make_ring
 
 TARGETS = (UpdateTarget("10.0.0.1", 6201, "sda", "87"), UpdateTarget("fd00::2", 6202, "sdb", "87"))
@@ -13,7 +13,7 @@ def lookup(lines):
     return {name.lower(): value for name, value in lines}.get
 
 
-@pytest.mark.parametrize("kind", [CONTAINER, QUEUE, FOOTERS[CONTAINER]])
+@pytest.mark.parametrize("kind", [CONTAINER, QUEUE])
 @pytest.mark.parametrize("targets", [(), TARGETS[:1], TARGETS], ids=["none", "one", "two"])
 def test_targets_are_read_as_they_were_sent(kind, targets):
     assert decode(kind, lookup(encode(kind, targets))) == targets
@@ -51,7 +51,6 @@ def test_lists_that_make_no_sense_are_refused(hosts, devices, partition):
     [
         ({}, None),
         ({"x-backend-quoted-container-path": ".shards_a/c%20x-1"}, ".shards_a/c x-1"),
-        ({"x-backend-container-path": ".shards_a/c%20x-1"}, ".shards_a/c%20x-1"),
         ({"x-backend-quoted-container-path": "c"}, None),
         ({"x-backend-quoted-container-path": "/c"}, None),
     ],

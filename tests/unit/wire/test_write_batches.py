@@ -34,7 +34,6 @@ def test_a_long_or_malformed_frame_is_refused(data):
         ([("X-Delete-At", "5")], None),
         ([("If-None-Match", "*")], None),
         ([("X-Backend-Replication", "true")], None),
-        ([("X-Backend-Next-Part-Power", "9")], {}),
         ([("X-Object-Meta-A", "1"), ("x-object-meta-a", "2")], None),
     ],
 )

@@ -2,9 +2,9 @@
 
 If a server was killed before it could store an update, the updater first recreates it
 (object/passes/update/unreported.py). A job consists of the pending rows of one container on one drive. The rows are
-sent to each of the container's primaries that does not have them yet, in one UPDATE if the server and the rows allow
-it, and individually otherwise. A file is removed when every primary has accepted its row. Until then, it records which
-ones have. See doc/formats/objects.md and doc/formats/servers.md.
+sent to each of the container's primaries that does not have them yet, in one UPDATE if the rows allow it, and
+individually otherwise. A file is removed when every primary has accepted its row. Until then, it records which ones
+have. See doc/formats/objects.md and doc/formats/servers.md.
 """
 
 import logging
@@ -355,7 +355,7 @@ class ObjectUpdater(Pass[UpdateJob]):
         rows = batch.rows
         responses: list[RowResponse | None] = [None] * len(rows)
         missing = [number for number, row in enumerate(rows) if node.id not in row.update.successes]
-        batched = batch.batchable(missing) if self.peers.may_take_many(node) else ()
+        batched = batch.batchable(missing)
         if len(batched) > 1:
             response = self.peers.send_many(node, partition, path, *batch.update(batched))
             if response is not None:
@@ -428,7 +428,7 @@ def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater
         ConnectionPool(current_identity()),
         unresponsive=UnresponsiveServers.of(current_identity()),
     )
-    peers, resender = ContainerRows(calls, clock.monotonic), None
+    peers, resender = ContainerRows(calls), None
     rings = {policy.index: policy_ring(cluster.swift_dir, policy) for policy in cluster.policies}
     if settings.resend_interval:
         ip, port = surroundings.address

@@ -613,7 +613,7 @@ class TestContainerDeleter:
         assert code == 1 and "no such container" in error
 
 
-def test_the_deletes_of_a_packed_policy_are_records_of_write_batches(tmp_path, monkeypatch):
+def test_the_deletes_are_records_of_write_batches(tmp_path, monkeypatch):
     with StorageNodes(tmp_path, nodes=3) as nodes:
         expiry, calls, statuses, send = Expiry(nodes), direct_client(KEYED), [], RecordDeletes.send
         monkeypatch.setattr(RecordDeletes, "send", lambda *call: statuses.extend(found := send(*call)) or found)
@@ -623,7 +623,7 @@ def test_the_deletes_of_a_packed_policy_are_records_of_write_batches(tmp_path, m
         expiry.wait_for_queue(5)
         servers = load(nodes.directory / "object.ring.gz").primaries(0)
         expiry.until(lambda: all([calls.write_channel(node) for node in servers]))
-        expiry.run(records=RecordDeletes(calls, {0}))
+        expiry.run(records=RecordDeletes(calls))
         assert statuses == [204] * 15
         assert [expiry.object_status(path) for path in paths] == [404] * 5
         assert (expiry.entries(), json.loads(expiry.proxy.get("/v1/AUTH_a/c").body)) == ([], [])

@@ -7,11 +7,11 @@ from hashlib import md5
 import pytest
 
 from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import follow_up_timestamp
 from objstore.object.consistency import aborted_writes, write_notes
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.passes.local_rings import ObjectRings
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
-from objstore.object_access.order import Committing
 from objstore.replication.objects import bulk_push
 from objstore.replication.objects.rsync import RsyncPush, RsyncResult
 from objstore.runtime.checksum import crc32c
@@ -289,7 +289,7 @@ def record_of(copies, timestamp):
 @pytest.mark.parametrize("is_aborted_first", [True, False])
 def test_an_aborted_write_is_refused_or_reported_as_received(copies, receiver, is_aborted_first, upload_s):
     node, now = copies.primaries(NAME)[1], SystemClock().now()
-    now = Committing(Timestamp.from_seconds(now.seconds - upload_s)).stamp if upload_s else now
+    now = follow_up_timestamp(Timestamp.from_seconds(now.seconds - upload_s)) if upload_s else now
     address = copies.address(NAME, node)
     if is_aborted_first:
         receiver.aborted.withdraw(address, now, ())

@@ -66,7 +66,7 @@ def make_updater(root, hosts):
     rows = [array("H", [number] * (1 << PART_POWER)) for number in range(3)]
     ring = Ring(RingHeader(HASH_BITS - PART_POWER), rows, devices)
     clock = SystemClock()
-    peers = ContainerRows(NodeClient("object-updater", Timeouts(5.0, 20.0), ConnectionPool(OPEN)), clock.monotonic)
+    peers = ContainerRows(NodeClient("object-updater", Timeouts(5.0, 20.0), ConnectionPool(OPEN)))
     return ObjectUpdater(Devices(root, mount_check=False), POLICIES, SECRETS, lambda: ring, peers, clock)
 
 

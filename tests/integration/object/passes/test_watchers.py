@@ -105,7 +105,7 @@ def test_a_watcher_sees_and_judges_a_packed_object(tmp_path, clock, word):
     engine.post(address, ts(written + 1), {"x-object-meta-a": "posted"}, None)
     assert len(packed_records(tmp_path / "sda", 0, address.hash_hex)) == 2
     watcher = Says(word)
-    audit(make_auditor(tmp_path, clock, watchers=[watcher]))
+    audit(make_auditor(tmp_path, clock, watchers=[watcher], power=0))
     (seen,) = watcher.seen
     assert (seen.address, seen.size_bytes, seen.headers["x-object-meta-a"]) == (address, 5, "posted")
     left = {KEEP: [".data", ".meta"], QUARANTINE: [], DELETE: [".ts", ".meta"]}[word]

@@ -42,7 +42,7 @@ def engine(kind, tmp_path):
 
 
 def audited(root, kind):
-    return audit(make_auditor(root, SimClock(AT + 10), policies=erasure_policies()))[0]
+    return audit(make_auditor(root, SimClock(AT + 10), policies=erasure_policies(), power=0))[0]
 
 
 def described(root):

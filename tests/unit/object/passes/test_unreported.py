@@ -27,8 +27,8 @@ WRITTEN = 1_700_000_000.0
 class Refusing:
     """No container server takes anything: what waits can be looked at."""
 
-    def may_take_many(self, node):
-        return False
+    def send_many(self, node, partition, container_path, headers, body):
+        return RowResponse(503)
 
     def send(self, node, partition, op, path, headers):
         return RowResponse(503)

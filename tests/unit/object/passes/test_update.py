@@ -26,16 +26,13 @@ DONE, MANY, GONE, FAILED = RowResponse(201), RowResponse(202), RowResponse(404),
 
 
 class ScriptedRows:
-    """Container servers. answers: by node id; others take everything. knows_many: ids of nodes that know UPDATE."""
+    """Container servers. answers: by node id; others take everything. takes_many: those that accept UPDATE."""
 
-    def __init__(self, answers=None, knows_many=(0, 1, 2)):
+    def __init__(self, answers=None, takes_many=(0, 1, 2)):
         self.answers = answers or {}
-        self.knows_many = knows_many
+        self.takes_many = takes_many
         self.alone = []
         self.together = []
-
-    def may_take_many(self, node):
-        return True
 
     def send(self, node, partition, op, path, headers):
         self.alone.append((node.id, op, path, headers["x-timestamp"]))
@@ -43,7 +40,7 @@ class ScriptedRows:
         return answer(path) if callable(answer) else answer
 
     def send_many(self, node, partition, container_path, headers, body):
-        if node.id not in self.knows_many:
+        if node.id not in self.takes_many:
             return None
         self.together.append((node.id, container_path, [item["name"] for item in json.loads(body)]))
         return self.answers.get(node.id, MANY)
@@ -108,7 +105,7 @@ def test_rows_of_one_container_go_in_one_request(disk):
 def test_a_node_without_update_gets_the_rows_one_by_one(disk):
     for number in range(3):
         disk.keep(f"o{number}")
-    peers = ScriptedRows(knows_many=(0, 1))
+    peers = ScriptedRows(takes_many=(0, 1))
     run(updater(disk, peers))
     assert sorted(call[0] for call in peers.together) == [0, 1]
     assert [call[0] for call in peers.alone] == [2, 2, 2]

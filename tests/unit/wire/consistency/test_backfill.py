@@ -33,7 +33,7 @@ TYPE = {"content-type": backfill.CONTENT_TYPE}
 
 @pytest.mark.parametrize(
     "headers, body, found",
-    [(TYPE, b"12 20", {12}), (TYPE, b"", set()), (TYPE, b"12 what", {12}), ({}, b"\x80\x02}q\x00.", None)],
+    [(TYPE, b"12 20", {12}), (TYPE, b"", set()), (TYPE, b"12 what", {12}), ({}, b"12", set())],
 )
 def test_only_what_was_asked_for_is_confirmed(headers, body, found):
     assert backfill.confirmed([12, 15], headers, body) == found

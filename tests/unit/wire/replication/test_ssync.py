@@ -86,10 +86,6 @@ def test_wanted_lines_are_written_and_read_alike(letters, data, meta):
     assert WantedParts.parse(f"{HASH} {letters}") == WantedParts(HASH, data, meta)
 
 
-def test_no_letter_wants_the_data():
-    assert WantedParts.parse(f"{HASH} ") == WantedParts(HASH, True, False)
-
-
 @pytest.mark.parametrize("line", ["", HASH, f"{HASH} md", f"{HASH} x", f"{HASH}  dm", f"{HASH[1:]} dm", "../x dm"])
 def test_what_is_no_wanted_line_is_refused(line):
     with pytest.raises(BadLine):
