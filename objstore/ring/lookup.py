@@ -1,9 +1,9 @@
-"""Computes the primaries and handoffs of a partition, in the same order as every Swift node.
+"""Computes the primaries and handoffs of a partition, in the same order as Swift.
 
 These are pure functions over the rows of a ring. Each row is one replica, and entry p of a row is a drive's id. The
 last row may be shorter, for a fractional replica count.
 
-Swift's proxies and replicators compute the same order, so it must match exactly. Erasure coding derives the fragment
+Swift has placed existing objects in this order, so it must match exactly. Erasure coding derives the fragment
 number from the position, and data on a handoff is found only if all nodes look in the same place. See
 doc/formats/rings.md.
 """

@@ -2,7 +2,7 @@
 
 A ring's table names the destination of a moving replica. The list of moves names its source, which stays in the
 partition's quorum until the destination is in sync (doc/decisions/0027-joint-quorums.md). A partition has at most one
-move. The list is an additional key in the JSON header of a ring file, which Swift and earlier releases ignore:
+move. The list is an additional key in the JSON header of a ring file:
 
     "objstore_moves": [{"from": 2, "to": 4, "partitions": [7, 19, 23]}, …]
 """

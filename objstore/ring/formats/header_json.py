@@ -10,7 +10,7 @@ from objstore.ring.model import InvalidRing, RingHeader
 # A drive takes about 200 bytes of JSON, so this is enough for 300,000 drives.
 MAX_JSON_BYTES = 64 << 20
 WANTED_POWER = "objstore_wanted_part_power"
-"""A key of ring and builder files, which Swift and earlier releases ignore."""
+"""A key of ring and builder files, which Swift's tools ignore."""
 
 
 def parsed(data: bytes, what: str) -> Any:

@@ -5,7 +5,7 @@
 The prefix is the first half of the hash, which the entries of a key share (core/hashing.py). The name is that of the
 lost file or record. A drive with a marker never reports the data as absent. A marker ends with an intact copy, with a
 later write of the same name, or when an operator accepts the loss. Empty directories are removed, so a healthy drive
-pays for one failed lookup. Earlier releases and Swift ignore the directory.
+pays for one failed lookup.
 """
 
 import os

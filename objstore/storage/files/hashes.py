@@ -6,7 +6,7 @@
     hashes.invalid    one suffix per line, appended on every change since hashes.pkl was last updated
     .lock             flock: held to append, to merge hashes.invalid into hashes.pkl, and to link a new file
 
-These invariants hold despite concurrent processes, including Swift's, and despite power failures:
+These invariants hold despite concurrent processes and power failures:
 
 1. A suffix is invalidated before a change to it becomes visible, and both happen within one hold of the lock. A process
    that merges the list either does so earlier, and the suffix is then listed again, or it sees the change.

@@ -13,7 +13,7 @@ Only the holder of the index's lock (log.py) or a rebuild writes the index, and 
 error is raised as an OSError.
 
 Each page has a checksum, because damage to a page could hide an object. An index that release 0.5 has built has none,
-and so each row of `objects` carries its own. Pages that such a release writes later look damaged, and cause a rebuild.
+and so each row of `objects` carries its own.
 
 SQLite creates files to open a database in WAL mode, which needs free space and wakes a sleeping drive. On a full drive,
 and for occasional reads of an index that is not changing, a reader uses PassiveIndex instead.

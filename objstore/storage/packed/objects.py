@@ -51,7 +51,7 @@ class ObjectParts(NamedTuple):
     row: The object's records (rows.py).
     files: The sorted names in the object's hash directory, which is `directory`.
     read: Is None if the drive has no log.
-    may_have_moved: Tells whether files may have been packed since, and perhaps unpacked again under the same names.
+    may_have_moved: Tells whether files may have been packed since, and perhaps have arrived again by rsync.
     view: The view from which open() may take a large body lazily.
     """
 

@@ -25,8 +25,8 @@ from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.partitions import PartitionDirectories
-from objstore.storage.files.stored_partition import FilePartition
 from objstore.storage.packed.engine import PackedEngine
+from objstore.storage.packed.stored_partition import PackedPartition
 from objstore.wire.consistency.times import SPREAD, TO
 from objstore.wire.replication.replicate_database import FilePiece
 from tests.integration.replication import test_db_at_rest as at_rest
@@ -34,6 +34,7 @@ from tests.integration.replication.databases import test_sender as db_sender
 from tests.support.backends import container_server
 from tests.support.identities import KEYED
 from tests.support.object_server import ObjectNode
+from tests.support.packed import LARGE
 from tests.support.replication import Copies, make_replicator, run_pass
 from tests.support.storage_nodes import StorageNodes
 from tests.support.wsgi import call
@@ -94,7 +95,7 @@ def test_ssync_reports_507_frees_its_session_and_completes_the_write_later(tmp_p
     assert b":ERROR: 507 " in ssync.say(node, ssync.put()).body
     assert ssync.say(node, device="sdb2").body.decode().endswith(ssync.DONE)
     hang.heal()
-    until(lambda: ssync.names(node) == [f"{ssync.AT}.data"])
+    until(lambda: node.names(ssync.PATH) == [f"{ssync.AT}.data"])
     assert ssync.say(node).body.decode().endswith(ssync.DONE), "the locks were released"
 
 
@@ -130,7 +131,7 @@ def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
         copies = Copies(nodes)
         source, target, _ = copies.primaries(name)
         copies.put(source, name)
-        hang.at(FilePartition, "open_replica", nodes.device_root(source) / f"sd{source}")
+        hang.at(PackedPartition, "open_replica", nodes.device_root(source) / f"sd{source}")
         replica = copies.ring.primaries(copies.partition(name))[0]
         client = NodeClient("tester", Timeouts(60, 60), ConnectionPool(KEYED))
         response = client.request(replica, SPREAD, f"/{copies.partition(name)}{name}", [(TO, str(target))])
@@ -168,7 +169,7 @@ def test_rsync_of_objects_is_stopped_when_the_receiving_drive_goes_out_of_servic
         copies = Copies(nodes)
         *others, receiver = copies.primaries(name)
         for node in others:
-            copies.put(node, name)
+            copies.put(node, name, LARGE)
         hang.at(DiskEngine, "invalidate", nodes.device_root(receiver) / f"sd{receiver}")
         replicator = make_replicator(nodes, others[0], rsync=HangingPush("{ip}::object"))
         replicator.deliverer.small = SmallTransferLimits(bytes=0)

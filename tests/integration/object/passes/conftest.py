@@ -4,6 +4,7 @@ import pytest
 
 from tests.support.replication import Copies
 from tests.support.storage_nodes import StorageNodes
+from tests.unit.object.conftest import only_files  # noqa: F401
 from tests.unit.object.passes.conftest import clock, engine  # noqa: F401
 
 

@@ -28,6 +28,7 @@ from objstore.wire.container_update import update_request
 from objstore.wire.expiry_queue import ExpiryQueue
 from tests.support.clock import SimClock
 from tests.support.damaged_nodes import damage_database
+from tests.support.drive_objects import DriveObjects
 from tests.support.identities import KEYED
 from tests.support.pipeline import RecordingApp
 from tests.support.storage_nodes import StorageNodes
@@ -118,9 +119,16 @@ class Expiry:
         ring = load(self.nodes.directory / "object.ring.gz")
         return ring.primaries(ring.partition(self.secrets.digest(*parts)))[0].id
 
-    def data_files(self, node=None):
-        nodes = range(self.nodes.node_count) if node is None else [node]
-        return sorted(path for each in nodes for path in self.nodes.device_root(each).rglob("objects*/*/*/*/*.data"))
+    def stored(self, kind=".data"):
+        """Returns the node of each record or file of this kind."""
+        return [
+            node
+            for node in range(self.nodes.node_count)
+            for drive in (DriveObjects(self.nodes.device_root(node) / f"sd{node}", index) for index in (0, 2))
+            for each in drive.all()
+            for name in drive.names(*each)
+            if name.endswith(kind)
+        ]
 
 
 def _entry_count(reply):
@@ -138,7 +146,7 @@ def test_an_expired_object_its_row_and_its_entry_go(expiry):
     expiry.wait_for_queue()
     assert len(expiry.entries()) == 1
     assert expiry.run() == {"success": 1}
-    assert expiry.object_status() == 404 and expiry.data_files() == []
+    assert expiry.object_status() == 404 and expiry.stored() == []
     assert expiry.entries() == []
     expiry.until(lambda: json.loads(expiry.proxy.get("/v1/AUTH_a/c", query="format=json").body) == [])
 
@@ -210,16 +218,16 @@ class TestAChangedExpiry:
         assert expiry.run() == {"missing": 1}
         assert expiry.object_status() == 200
 
-    def test_that_one_replica_has_not_heard_of_is_respected(self, expiry):
+    def test_that_one_replica_has_not_heard_of_is_respected(self, only_files, expiry):
         """That replica alone would take the delete, and its tombstone is newer than the POST everywhere."""
         expiry.put()
         expiry.wait_for_queue()
         assert expiry.proxy.post(OBJECT, {"x-delete-at": str(expiry.at + 9999)}).status == 202
-        behind = expiry.nodes.device_root(int(expiry.data_files()[0].relative_to(expiry.nodes.directory).parts[0][4:]))
+        behind = expiry.nodes.device_root(expiry.stored()[0])
         for meta in behind.rglob("*.meta"):
             meta.unlink()
         assert expiry.run() == {"missing": 1}
-        assert list(expiry.nodes.directory.rglob("objects/*/*/*/*.ts")) == []
+        assert expiry.stored(".ts") == []
 
     @pytest.mark.long
     def test_of_a_later_put_without_one_is_respected_and_the_entry_goes(self, expiry):
@@ -271,7 +279,7 @@ class TestANodeThatIsAway:
     def test_does_not_keep_the_object_alive(self, expiry):
         expiry.put()
         expiry.wait_for_queue()
-        expiry.nodes.unplug(int(expiry.data_files()[0].relative_to(expiry.nodes.directory).parts[0][4:]))
+        expiry.nodes.unplug(expiry.stored()[0])
         assert expiry.run() == {"success": 1}
         assert expiry.object_status() == 404 and expiry.entries() == []
 
@@ -311,7 +319,7 @@ class TestSharing:
         expiry.wait_for_queue(12)
         done = [expiry.run(processes="3", process=str(process)).get("success", 0) for process in range(3)]
         assert sum(done) == 12 and max(done) < 12
-        assert expiry.data_files() == []
+        assert expiry.stored() == []
 
     def test_one_who_is_told_to_leave_the_queue_alone_does(self, expiry):
         assert list(expiry.expirer(dequeue_from_legacy="no").jobs(EVERYTHING)) == []
@@ -385,7 +393,7 @@ class TestManyOfOneContainer:
         many.nodes.seen.clear()
         assert many.run() == {"success": self.COUNT}
         assert self.rows_asked(many) == ["UPDATE"] * 3
-        assert self.listed(many) == [] == self.entries(many) == many.data_files()
+        assert self.listed(many) == [] == self.entries(many) == many.stored()
 
     @pytest.mark.long
     def test_each_server_is_asked_twice(self, many):
@@ -406,7 +414,7 @@ class TestManyOfOneContainer:
         many.wait_for_queue(self.COUNT + 2)
         many.nodes.seen.clear()
         assert many.run() == {"success": self.COUNT + 2}
-        assert many.data_files() == [] == self.entries(many) == self.listed(many)
+        assert many.stored() == [] == self.entries(many) == self.listed(many)
         assert len([1 for kind, _, method, _, _ in many.nodes.seen if (kind, method) == ("object", "BATCH")]) <= 8
 
     @pytest.mark.long
@@ -414,7 +422,7 @@ class TestManyOfOneContainer:
         """The daemon ended between the objects and their rows."""
         rows = QueueRows(direct_client(KEYED), lambda: many.container_ring, many.secrets)
         assert many.run(queue=LostRemovals(".expiring_objects", rows)) == {"failures": self.COUNT}
-        assert many.data_files() == [] and len(self.listed(many)) == len(self.entries(many)) == self.COUNT
+        assert many.stored() == [] and len(self.listed(many)) == len(self.entries(many)) == self.COUNT
         assert many.run() == {"success": self.COUNT}
         assert self.listed(many) == [] == self.entries(many)
 
@@ -426,14 +434,14 @@ class TestManyOfOneContainer:
         many.until(lambda: self.listed(many) == [])
 
     @pytest.mark.long
-    def test_an_expiry_that_one_replica_has_not_heard_of_is_respected(self, many):
+    def test_an_expiry_that_one_replica_has_not_heard_of_is_respected(self, only_files, many):
         for path in self.paths:
             assert many.proxy.post(path, {"x-delete-at": str(many.at + 9999)}).status == 202
         behind = many.nodes.device_root(many.primary_of(self.paths[0]))
         for meta in behind.rglob("*.meta"):
             meta.unlink()
         assert many.run() == {"missing": self.COUNT}
-        assert list(many.nodes.directory.rglob("objects/*/*/*/*.ts")) == []
+        assert many.stored(".ts") == []
 
     @pytest.mark.long
     def test_a_node_that_is_away_leaves_them_to_the_proxy(self, many):

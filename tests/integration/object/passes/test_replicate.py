@@ -6,6 +6,7 @@ from typing import ClassVar
 import pytest
 
 from objstore.daemon.pass_ import EVERYTHING, PassReport, PassScope
+from objstore.object.passes.replicate.maintenance import MaintenanceJob
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.replication.objects.rsync import RsyncPush, RsyncResult
 from objstore.runtime.disk.fs import Fs
@@ -15,6 +16,8 @@ from tests.support.clock import SimClock
 from tests.support.replication import RECENT, make_replicator, run_pass
 
 NAME = "/AUTH_r/c/o"
+FILE = b"f" * 70_000
+"""A body that stays a file with `low_threshold`."""
 
 
 def test_an_object_on_one_primary_comes_to_the_others(nodes, copies):
@@ -164,6 +167,7 @@ def test_a_stale_handoff_does_not_bring_back_what_was_deleted(nodes, copies):
 
 
 def test_a_damaged_copy_does_not_count_as_a_confirmation(nodes, copies):
+    copies.writes_files = True
     handoff = copies.handoff(NAME)
     damaged, *others = copies.primaries(NAME)
     for node in (handoff, damaged, *others):
@@ -175,6 +179,7 @@ def test_a_damaged_copy_does_not_count_as_a_confirmation(nodes, copies):
 
 
 def test_a_damaged_body_is_set_aside_and_never_spread(nodes, copies):
+    copies.writes_files = True
     first, *others = copies.primaries(NAME)
     copies.put(first, NAME)
     (copies.directory(first, NAME) / data(RECENT)).write_bytes(b"jello")
@@ -213,6 +218,10 @@ def test_an_operator_may_let_handoffs_go_after_fewer_confirmations(nodes, copies
     assert run_pass(make_replicator(nodes, handoff, handoff_delete=2))["remove"] == 1
 
 
+def transfers(replicator, scope):
+    return [job for job in replicator.jobs(scope) if not isinstance(job, MaintenanceJob)]
+
+
 def test_handoffs_can_go_first(nodes, copies):
     handoff = copies.handoff(NAME)
     names = [f"/AUTH_r/c/{number}" for number in range(40)]
@@ -220,7 +229,7 @@ def test_handoffs_can_go_first(nodes, copies):
         copies.put(handoff, name)
     replicator = make_replicator(nodes, handoff, handoffs_first=True)
     partitions = [
-        each for job in replicator.jobs(EVERYTHING) for each in getattr(job, "partitions", 0) or [job.partition]
+        each for job in transfers(replicator, EVERYTHING) for each in getattr(job, "partitions", 0) or [job.partition]
     ]
     kinds = [handoff in copies.primaries_of(int(partition)) for partition in partitions]
     assert kinds == sorted(kinds) and True in kinds and False in kinds
@@ -250,7 +259,7 @@ def test_old_tombstones_go_though_nothing_changes_beside_them(nodes, copies):
 def test_a_scope_narrows_a_pass(nodes, copies, scope, expected):
     first = copies.primaries(NAME)[0]
     copies.put(first, NAME)
-    assert len(list(make_replicator(nodes, first).jobs(scope))) == expected
+    assert len(transfers(make_replicator(nodes, first), scope)) == expected
 
 
 def test_a_whole_pass_reports_itself_to_recon(nodes, copies):
@@ -303,20 +312,21 @@ class BusyPush(CountingPush):
 SIZES = {
     "one small object": (1, SmallTransferLimits(), 0),
     "more objects than are small": (3, SmallTransferLimits(objects=2), 1),
-    "more bytes than are small": (1, SmallTransferLimits(bytes=4), 1),
-    "just as much": (1, SmallTransferLimits(bytes=5, objects=1), 0),
+    "more bytes than are small": (1, SmallTransferLimits(bytes=len(FILE) - 1), 1),
+    "just as much": (1, SmallTransferLimits(bytes=len(FILE), objects=1), 0),
 }
 
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("count, small, expected", SIZES.values(), ids=SIZES)
 @pytest.mark.parametrize("is_handoff", [False, True])
+@pytest.mark.usefixtures("low_threshold")
 def test_rsync_is_for_what_is_not_small(nodes, copies, count, small, expected, is_handoff):
     names = [f"/AUTH_r/c/{number}" for number in range(200)]
     names = [name for name in names if copies.partition(name) == copies.partition(names[0])][:count]
     start = copies.handoff(names[0]) if is_handoff else copies.primaries(names[0])[0]
     for name in names:
-        copies.put(start, name)
+        copies.put(start, name, FILE)
     CountingPush.asked.clear()
     replicator = make_replicator(nodes, start, rsync=CountingPush("{ip}::object"))
     replicator.deliverer.small = small
@@ -327,12 +337,13 @@ def test_rsync_is_for_what_is_not_small(nodes, copies, count, small, expected, i
     assert all(copies.read(node, name) for name in names for node in copies.primaries(name))
 
 
+@pytest.mark.usefixtures("low_threshold")
 def test_a_busy_rsync_is_no_failure_and_is_tried_again_in_the_same_pass(nodes, copies):
     start = copies.primaries(NAME)[0]
     names = [name for name in (f"/AUTH_r/c/{number}" for number in range(200)) if start in copies.primaries(name)]
     one, other = names[0], next(name for name in names if copies.partition(name) != copies.partition(names[0]))
-    copies.put(start, one)
-    copies.put(start, other)
+    copies.put(start, one, FILE)
+    copies.put(start, other, FILE)
     CountingPush.asked.clear()
     replicator = make_replicator(nodes, start, rsync=BusyPush("{ip}::object"))
     replicator.deliverer.small = SmallTransferLimits(0, 0)

@@ -30,6 +30,12 @@ def settled(monkeypatch):
 
 
 @pytest.fixture
+def in_files(copies):
+    """Makes the objects files, which a test can remove. It must come before `replicators`."""
+    copies.writes_files = True
+
+
+@pytest.fixture
 def replicators(nodes, copies):
     """Of all nodes, long-lived, with every object on all of its primaries, and everything found equal."""
     for name in (NAME, *NAMES):
@@ -46,7 +52,7 @@ def replicators(nodes, copies):
 def questions(nodes):
     """(about one partition, about whether many are alike, about whether many have changed)."""
     kinds = [environ.get("CONTENT_TYPE") or None for environ in nodes.asked("object", "REPLICATE")]
-    return tuple(map(kinds.count, (None, summaries.CONTENT_TYPE, CONTENT_TYPE)))
+    return tuple(map(kinds.count, (None, summaries.PACKED_CONTENT_TYPE, CONTENT_TYPE)))
 
 
 @pytest.mark.long
@@ -80,7 +86,7 @@ def test_a_change_on_all_replicas_costs_one_request_to_each_node(monkeypatch, no
         digest_exchange, "TIME_BUDGET_S", 60.0
     )  # On a busy machine the last partitions would be asked about alone.
     put_everywhere(copies)
-    for expected in ((0, 3, 0), (0, 3, 0), (0, 0, 3)):  # Hashing has changed their change tokens again.
+    for expected in ((0, 3, 0), (0, 0, 3)):
         nodes.seen.clear()
         counts = run_pass(replicators[0])
         assert questions(nodes) == expected
@@ -99,7 +105,7 @@ def test_of_many_changed_partitions_the_one_that_differs_is_repaired(
     counts = run_pass(replicators[first])
     assert all(copies.read(node, NAME)[0] == b"newer" for node in others)
     assert counts["attempted"] == counts["success"] > 10
-    assert (questions(nodes)[0] == 2) is (patience_s > 0)
+    assert questions(nodes)[0] == 0
 
 
 LOSSES = {
@@ -113,7 +119,7 @@ LOSSES = {
 
 @pytest.mark.long
 @pytest.mark.parametrize("lose", LOSSES.values(), ids=LOSSES)
-def test_what_vanished_from_a_disk_is_back_after_one_pass_of_every_node(copies, replicators, lose):
+def test_what_vanished_from_a_disk_is_back_after_one_pass_of_every_node(in_files, copies, replicators, lose):
     loser, *others = copies.primaries(NAME)
     lose(copies.directory(loser, NAME))
     for node in (loser, *others):
@@ -135,7 +141,7 @@ class OneIsAway:
         return NodeFailure("away") if node.id == self._gone else self._calls.stamps(node, *question)
 
 
-def test_a_node_that_is_away_costs_one_failure_and_is_asked_again(nodes, copies, replicators):
+def test_a_node_that_is_away_costs_one_failure_and_is_asked_again(in_files, nodes, copies, replicators):
     gone, asker, _ = copies.primaries(NAME)
     calls = replicators[asker].calls
     replicators[asker].calls = OneIsAway(calls, gone)
@@ -205,4 +211,4 @@ def test_an_agreement_ends_after_a_day(nodes, copies):
     assert questions(nodes) == (0, 0, 2)
     clock.advance(86_400)
     run_pass(replicator)
-    assert questions(nodes) == (2, 0, 2)
+    assert questions(nodes) == (0, 2, 2)

@@ -1,4 +1,4 @@
-"""wire/replication/ssync.py: the lines of a conversation, as recorded in tests/vectors/wire/ssync.jsonl."""
+"""wire/replication/ssync.py: the lines of a conversation."""
 
 from io import BytesIO
 
