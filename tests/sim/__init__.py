@@ -23,13 +23,12 @@
     python -m tests.sim --mix locks --faults 3         no locked version is lost, although clocks are ahead (locks.py)
     python -m tests.sim --mix events --seeds 1..40     every acknowledged change reaches its target (events.py)
     python -m tests.sim --mix overtaken-put --seed 1   one of the directed races of directed.py
-    python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)
-    python -m tests.sim --format 4 --mix versions      the packed engine, with Swift's format of versions
-    python -m tests.sim --engine files --consistency available       a cluster like Swift's
+    python -m tests.sim --store memory --seeds 1..40   any mix, with the objects in the memory engine (stores.py)
+    python -m tests.sim --store unbatched              every write is an HTTP request, and every object is a file
     python -m tests.sim --scheme 2+2 --mix reads       the objects are erasure-coded (fragments.py, campaign.py)
     python -m tests.sim --scheme 2+2 --mix lone-commit one of the directed scenarios of fragment_scenarios.py
 
-Without such options, the cluster has the engine, the stored format and the consistency of a new one (new_cluster.py).
+Without such options, the cluster has the packed engine and the consistency of a new one (new_cluster.py).
 
 The code under test is objstore itself: the proxy application, the HTTP client and server with their framing, the three
 storage servers with their engine and brokers, SQLite, rings from the real builder, and every daemon with its runner.

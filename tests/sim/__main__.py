@@ -30,7 +30,7 @@ from objstore.core.policy import ErasureScheme  # noqa: E402  (objstore may be i
 from objstore.erasure.library import driver_of  # noqa: E402
 from tests.sim.fragment_scenarios import SCENARIOS  # noqa: E402
 from tests.sim.mutations import MUTATIONS  # noqa: E402
-from tests.sim.new_cluster import CONSISTENCY, ENGINE, STORED_FORMAT, SWIFT_FORMAT  # noqa: E402
+from tests.sim.new_cluster import CONSISTENCY  # noqa: E402
 from tests.sim.run import AVAILABLE_MIXES, ERASURE_MIXES, JUDGED, MEMORY, MIXES, has_attributes, run_seed  # noqa: E402
 from tests.sim.stores import STORES  # noqa: E402
 from tests.sim.tally import Tally  # noqa: E402
@@ -164,17 +164,10 @@ def _parser() -> argparse.ArgumentParser:
         "(default: none, then each alone)",
     )
     parser.add_argument(
-        "--engine",
+        "--store",
         choices=STORES,
-        default=ENGINE,
-        help="the storage engine of every policy; native is another name of packed (default: %(default)s)",
-    )
-    parser.add_argument(
-        "--format",
-        type=int,
-        choices=range(SWIFT_FORMAT, STORED_FORMAT + 1),
-        help=f"the setting stored_format; with {SWIFT_FORMAT}, versions have Swift's format "
-        "(default: that of a new cluster with this engine)",
+        default="packed",
+        help="how every policy stores its objects; unbatched has HTTP requests and files only (default: %(default)s)",
     )
     parser.add_argument(
         "--consistency",
@@ -245,10 +238,9 @@ def _start(run: _Run, arguments: argparse.Namespace) -> tuple[int, int]:
             arguments.memory,
             keeps=arguments.keep,
             mix=arguments.mix,
-            engine=arguments.engine,
+            store=arguments.store,
             troubles=troubles,
             scheme=arguments.scheme,
-            stored_format=arguments.format,
             consistency=arguments.consistency or "",
             features=arguments.features,
             replica_count=arguments.replicas,
@@ -283,7 +275,7 @@ def _digest(trace: list[str]) -> str:
 
 def _tell(seed: int, outcome: dict, arguments: argparse.Namespace) -> None:
     trace = outcome["trace"] if arguments.trace else outcome["trace"][-_TAIL:]
-    names = ("mix", "engine", "format", "consistency", "replicas", "scheme", "faults")
+    names = ("mix", "store", "consistency", "replicas", "scheme", "faults")
     options = " ".join(f"--{name} {value}" for name in names if (value := getattr(arguments, name)))
     print(f"--- seed {seed} failed; all of it: python -m tests.sim {options} --seed {seed} --trace")
     print("\n".join(trace))

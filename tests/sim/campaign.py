@@ -1,4 +1,4 @@
-"""Runs the simulator on erasure-coded policies, with its seeds spread over the schemes, formats, mixes and faults.
+"""Runs the simulator on erasure-coded policies, with its seeds spread over the schemes, stores, mixes and faults.
 
     python -m tests.sim.campaign [--seeds 2000] [--first 1000] [--jobs 2] [--without moves]
 
@@ -33,7 +33,7 @@ MIXES = (
     ("--mix", "plain", "--consistency", "available"),
 )
 SCHEMES = ("2+2", "4+2", "2+2")
-FORMATS = ((), (), ("--engine", "files"), (), ("--format", "4"))
+STORES = ("packed", "packed", "unbatched", "packed", "packed")
 """Most batches have the settings of a new cluster. The three lengths have no common divisor, so that their cycles meet
 in every combination.
 """
@@ -42,9 +42,9 @@ in every combination.
 def batches(first: int, count: int, without: str = "", size: int = BATCH_SEEDS) -> Iterator[tuple[range, list[str]]]:
     """Yields the seeds and the other options of each batch. `without` names a mix to leave out."""
     starts = range(first, first + count, size)
-    kinds = (kind for kind in zip(cycle(MIXES), cycle(SCHEMES), cycle(FORMATS)) if kind[0][1] != without)
-    for start, (mix, scheme, formats) in zip(starts, kinds, strict=False):
-        yield range(start, min(start + size, first + count)), [*mix, "--scheme", scheme, *formats]
+    kinds = (kind for kind in zip(cycle(MIXES), cycle(SCHEMES), cycle(STORES)) if kind[0][1] != without)
+    for start, (mix, scheme, store) in zip(starts, kinds, strict=False):
+        yield range(start, min(start + size, first + count)), [*mix, "--scheme", scheme, "--store", store]
 
 
 def main(argv: Sequence[str]) -> int:

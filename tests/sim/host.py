@@ -446,8 +446,7 @@ def _install_looks() -> None:
         found = plain(location)
         if found is None:
             return None
-        paths = [*location.files(), location.pending_path]
-        files = tuple((path, 0, _crc_of(path)) for path in paths if os.path.exists(path))
+        files = tuple((path, 0, _crc_of(path)) for path in location.files() if os.path.exists(path))
         if rows := journal.journal_of(location).read_unrepaired(location):
             files += (("journal", 0, zlib.crc32(rows)),)
         newest_ns = first_seen_ns.setdefault((location.directory, files), int(_wall_s() * 1e9))

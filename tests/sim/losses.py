@@ -41,13 +41,13 @@ class Losses:
             "lent and lost": self._lend_and_lose_object,
             "rows wait": self._freeze_containers,
         }
-        if world.store.diskfile_module:  # These engines have write batches.
+        if world.store.has_write_channels:
             self.kinds["proxy killed before a row"] = self._kill_proxy_before_row
         self.weights = dict.fromkeys(self.kinds, _WEIGHT)
 
     def finish(self) -> None:
         """Injects the faults whose effects a later write of the same name would hide."""
-        if self._world.store.diskfile_module:
+        if self._world.store.has_write_channels:
             self._world.heal()
             eventlet.sleep(_ROWS_SAFE_S)
             for node in self._world.nodes:

@@ -21,7 +21,6 @@ from objstore.core.timestamp import ZERO
 from objstore.db import damage, rows
 from objstore.db.location import Location
 from objstore.db.pending.journal import RowJournal
-from objstore.db.pending.tail import Tail
 from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.response import Response
 from objstore.object import context, verification
@@ -43,8 +42,6 @@ from objstore.replication.databases import healing, replicator
 from objstore.ring import moves
 from objstore.runtime import green
 from objstore.storage import resolve
-from objstore.storage.files.engine import DiskEngine
-from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.packed import keys as packed_keys
 from objstore.storage.packed.batch import RecordWrites
 from objstore.storage.packed.compaction import Compaction
@@ -126,15 +123,16 @@ def _unchecked_reads() -> None:
 def _rows_unsynced() -> None:
     """Pending rows are written but not synced."""
 
-    def unsynced(append: Any, self: Any, fs: Any, *arguments: Any) -> Any:
+    append = RowJournal.append
+
+    def unsynced(self: Any, fs: Any, *arguments: Any) -> Any:
         class Hasty:
             def __getattr__(self, name: str) -> Any:
                 return (lambda *_: None) if name == "sync_data" else getattr(fs, name)
 
         return append(self, Hasty(), *arguments)
 
-    for kind in (Tail, RowJournal):
-        kind.append = lambda *arguments, append=kind.append: unsynced(append, *arguments)
+    RowJournal.append = unsynced
 
 
 def _last_row_wins() -> None:
@@ -212,22 +210,15 @@ def _digests_ignored() -> None:
 
 
 def _promises_forgotten() -> None:
-    """A server grants every promise and stores every write."""
-    DiskEngine.promise = MemoryEngine.promise = lambda *_: None
-    WriteAdmission.check = lambda *_: None
-
-
-def _logged_promises_forgotten() -> None:
-    """A server grants every promise that arrives as a record, and stores every promised write."""
-    give = PromiseChanges.give
-    PromiseChanges.give = lambda *arguments, is_logged: None if is_logged else give(*arguments, is_logged=False)
+    """A server grants every promise, and stores every promised write."""
+    PromiseChanges.give = lambda *_: None
     check = WriteAdmission.check
 
-    def check_unless_logged(admission: WriteAdmission, found: Promise | None, *others: Any) -> None:
-        is_logged = found is None and admission.order is WriteOrder.PROMISED
-        check(admission._replace(order=WriteOrder.LAST) if is_logged else admission, found, *others)
+    def check_unless_forgotten(admission: WriteAdmission, found: Promise | None, *others: Any) -> None:
+        is_forgotten = found is None and admission.order is WriteOrder.PROMISED
+        check(admission._replace(order=WriteOrder.LAST) if is_forgotten else admission, found, *others)
 
-    WriteAdmission.check = check_unless_logged
+    WriteAdmission.check = check_unless_forgotten
 
 
 def _a_vote_for_an_emptied_disk() -> None:
@@ -371,7 +362,6 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "handoffs vote": _handoffs_vote,
     "digests ignored": _digests_ignored,
     "promises forgotten": _promises_forgotten,
-    "logged promises forgotten": _logged_promises_forgotten,
     "a vote for an emptied disk": _a_vote_for_an_emptied_disk,
     "a quorum less": _a_quorum_less,
     "old rings trusted": _old_rings_trusted,

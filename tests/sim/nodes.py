@@ -194,6 +194,8 @@ class Node:
             mount_check="no",
             **SERVER_SETTINGS[kind],
         )
+        if not self.store.has_write_channels:
+            app.stands_behind(["backend_ratelimit"])
         self._network.servers[self.ip, port] = SimServer(_traced(app, f"{self.name}/{kind}"), self.processes[kind])
 
     # Drives

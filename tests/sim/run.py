@@ -34,7 +34,7 @@ from tests.sim.judge import violations
 from tests.sim.lifecycle import LifecycleScenario
 from tests.sim.locks import LockingClients
 from tests.sim.losses import Losses
-from tests.sim.new_cluster import CONSISTENCY, ENGINE
+from tests.sim.new_cluster import CONSISTENCY
 from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
 from tests.sim.policy_split import PolicySplit
 from tests.sim.reads import converse
@@ -124,13 +124,12 @@ def run_seed(
     *,
     keeps: bool = False,
     mix: str = "plain",
-    engine: str = ENGINE,
+    store: str = "packed",
     clients: int = 3,
     requests: int = 14,
     faults: int = 9,
     troubles: Sequence[str] = (),
     scheme: ErasureScheme | None = None,
-    stored_format: int | None = None,
     consistency: str = "",
     features: Sequence[str] | None = None,
     replica_count: int = 3,
@@ -140,10 +139,9 @@ def run_seed(
     memory: The directory for the nodes' files, preferably on a memory file system.
     keeps: Keep those files for inspection.
     mix: One of MIXES.
-    engine: A key of STORES.
+    store: A key of STORES.
     troubles: The faults of the mix `reads`, which ignores `clients`, `requests` and `faults`.
     scheme: The erasure coding of the objects, in one of ERASURE_MIXES.
-    stored_format: As for World.
     consistency: That of a new cluster by default. The mix `policies` has `available`, because only then can both sides
     of a partition create a container.
     features: Those of the mix `versions`. By default the seed determines them.
@@ -155,7 +153,7 @@ def run_seed(
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
     worlds: list[World] = []
     consistency = consistency or ("available" if mix == "policies" else CONSISTENCY)
-    settings = {"engine": engine, "scheme": scheme, "stored_format": stored_format, "consistency": consistency}
+    settings = {"store": store, "scheme": scheme, "consistency": consistency}
     settings["replica_count"] = replica_count
 
     def world_with(*arguments: Any, **options: Any) -> World:
@@ -205,7 +203,7 @@ def run_seed(
         if not outcome.problems and mix not in _DIRECTED:
             outcome.problems += [each for world in worlds for each in _check(world, outcome, mix)]
             outcome.kinds += ["a finding of objstore check"] * len(outcome.problems)
-        if engine == "memory":
+        if store == "memory":
             outcome.problems += [f"an object file exists: {path}" for path in root.glob("*/devices/*/objects*/*/*")]
     except Stuck as error:
         outcome.problems.append(

@@ -5,25 +5,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 from objstore.container.passes.copier import flow
-from objstore.object_access.order import Correcting
-from objstore.object_layer.replicas import into_entries, into_links, steps
-
-
-def _last_arrival_wins() -> None:
-    """Every version that arrives becomes current."""
-
-    def settle_link(key, version, *, is_suspended):
-        if version.is_marker:
-            key.store.delete(key.environ, key.path, Correcting(max(key.current().stamp, version.at)))
-        else:
-            key.relink(version, max(key.current().stamp, version.at))
-
-    into_links.settle_link = settle_link
+from objstore.object_layer.replicas import into_entries, steps
 
 
 def _deletions_dropped() -> None:
     """The target acknowledges a permanent deletion without applying it."""
-    into_links.LinkMerge.remove = into_entries.EntryMerge.remove = lambda self, at: None
+    into_entries.EntryMerge.remove = lambda self, at: None
 
 
 def _failures_skipped() -> None:
@@ -43,7 +30,6 @@ def _attributes_rewritten() -> None:
 
 
 MUTATIONS: dict[str, Callable[[], None]] = {
-    "last arrival wins": _last_arrival_wins,
     "deletions dropped": _deletions_dropped,
     "failures skipped": _failures_skipped,
     "echoes written": _attributes_rewritten,

@@ -24,12 +24,12 @@ from objstore.storage.memory.drive import memory_drive
 from objstore.storage.packed import (
     batch,
     compaction,
-    conversion,
     engine,
     index,
     log,
     objects,
     recovery,
+    small_files,
     tail,
     writer,
 )
@@ -51,9 +51,7 @@ class StoredReplica(NamedTuple):
 
 
 class FileStore:
-    """The objects of the file engine."""
-
-    diskfile_module = ""
+    """The objects that the packed engine keeps as files."""
 
     def replicas(self, drive: Path, policy_index: int) -> Iterator[StoredReplica]:
         for path in sorted((drive / policy_directory("objects", policy_index)).glob("*/???/" + "?" * 32)):
@@ -98,6 +96,7 @@ class PackedStore(FileStore):
     """The objects of the packed engine. Its large objects are files."""
 
     diskfile_module = "egg:objstore#packed"
+    has_write_channels = True
 
     def __init__(self) -> None:
         self.events = Counter[str]()
@@ -108,7 +107,7 @@ class PackedStore(FileStore):
         prepared.BYTES_MIN = 1500
         compaction.ACTIVE_DEAD_BYTES_MIN, compaction.STEP_RECORDS, recovery.STEP_RECORDS = 500, 3, 12
         # The largest bodies of the mixes stay files, and those of a few KiB are treated as large records.
-        batch.BODY_BYTES_MAX = conversion.BODY_BYTES_MAX = engine.BODY_BYTES_MAX = writer.BODY_BYTES_MAX = 1 << 16
+        batch.BODY_BYTES_MAX = small_files.BODY_BYTES_MAX = engine.BODY_BYTES_MAX = writer.BODY_BYTES_MAX = 1 << 16
         objects.BLOCK_BYTES_MIN = compaction.HOLE_BYTES_MIN = 4096
         SimFs.write_at, SimFs.punch_hole = with_effect("write_at", "overwrite"), with_effect("punch_hole", "overwrite")
         Index.merge = self._traced(Index.merge, "merges its tail")
@@ -175,6 +174,17 @@ class PackedStore(FileStore):
         return key.hex(), entry.name
 
 
+class UnbatchedStore(PackedStore):
+    """The packed engine on the paths that small objects rarely take: all writes are HTTP requests, and make files."""
+
+    has_write_channels = False
+
+    def install(self) -> None:
+        super().install()
+        batch.RecordWrites.add = lambda *_: False
+        small_files.BODY_BYTES_MAX = -1
+
+
 def _is_data_of(name: str, timestamp: Timestamp) -> bool:
     """Returns whether a file or record holds the body of an upload, or a fragment of it."""
     return name.startswith(timestamp.internal) and name.endswith(DATA)
@@ -196,6 +206,7 @@ class MemoryStore:
     """The objects of the memory engine. They outlive simulated processes, like a drive that syncs every write."""
 
     diskfile_module = "egg:objstore#testing.memory"
+    has_write_channels = True
 
     def replicas(self, drive: Path, policy_index: int) -> Iterator[StoredReplica]:
         for (policy, partition), contents in sorted(memory_drive(str(drive)).partitions.items()):
@@ -235,10 +246,8 @@ class MemoryStore:
         old.partitions, old.promises, old.earlier_promises = {}, {}, {}
 
 
-Store = FileStore | MemoryStore
-STORES: dict[str, Store] = {"files": FileStore(), "packed": PackedStore(), "memory": MemoryStore()}
-STORES["native"] = STORES["packed"]
-"""Another name of the packed engine, which keeps versions in the native format unless a run lowers the format."""
+Store = PackedStore | MemoryStore
+STORES: dict[str, Store] = {"packed": PackedStore(), "unbatched": UnbatchedStore(), "memory": MemoryStore()}
 
 
 def _corrupted(data: bytes) -> bytes:

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from tests.sim.test_sim import FILES, LIKE_SWIFT, passes, simulate
+from tests.sim.test_sim import AVAILABLE, passes, simulate
 
 pytestmark = pytest.mark.long
 
@@ -18,9 +18,8 @@ def test_an_object_that_is_overwritten_after_the_scan_is_never_removed():
     assert all(totals[name] for name in ("expired", "changed", "failures", "killed")), totals
 
 
-@pytest.mark.parametrize(("seeds", "options"), [("1..5", FILES), ("6..10", LIKE_SWIFT)], ids=["strong", "available"])
-def test_the_same_holds_in_swifts_format_of_versions(seeds, options):
-    passes("--mix", "lifecycle", "--seeds", seeds, "--jobs", "2", *options)
+def test_the_same_holds_without_strong_consistency():
+    passes("--mix", "lifecycle", "--seeds", "6..10", "--jobs", "2", *AVAILABLE)
 
 
 @pytest.mark.parametrize("mutation", ["lifecycle trusts the listing", "lifecycle checks only before"])

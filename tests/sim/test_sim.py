@@ -19,11 +19,9 @@ from tests.support import records
 ROOT = Path(__file__).parents[2]
 PATIENCE_S = 1800
 
-FILES = ("--engine", "files")
-SWIFT_VERSIONS = ("--format", "4")
+UNBATCHED = ("--store", "unbatched")
 AVAILABLE = ("--consistency", "available")
-LIKE_SWIFT = (*FILES, *AVAILABLE)
-"""The settings of older clusters. A run without such options has those of a new cluster."""
+"""A run without such options has the settings of a new cluster."""
 
 CAUGHT_BY = {mutation: ("plain", "1..40") for mutation in ("no fsync", "tombstones forgotten", "oldest wins")}
 """The mix and the seeds that detect each mutation. The search stops at the first failure. The ranges are wide because
@@ -47,41 +45,29 @@ CAUGHT_BY_MORE = {
 }
 """More mutations, which only the long tests try."""
 SETTINGS_OF = {
-    # These break code that only the file engine, or only Swift's format of versions, relies on.
-    "lost on the way": LIKE_SWIFT,
-    "unchecked reads": LIKE_SWIFT,
-    "rsync is believed": LIKE_SWIFT,
-    "promises forgotten": FILES,
-    "fragments unverified": FILES,
-    "version ids trust clocks": SWIFT_VERSIONS,
-    "refused versions stay": SWIFT_VERSIONS,
-    "overtaken writes stand": SWIFT_VERSIONS,
-    "links unchecked": SWIFT_VERSIONS,
-    "last arrival wins": SWIFT_VERSIONS,
+    # These break code that only HTTP requests, or only objects in files, rely on.
+    "lost on the way": (*UNBATCHED, *AVAILABLE),
+    "unchecked reads": (*UNBATCHED, *AVAILABLE),
+    "rsync is believed": (*UNBATCHED, *AVAILABLE),
+    "fragments unverified": UNBATCHED,
     # These lose a write that was acknowledged with the help of handoffs, which strong consistency does not count.
-    "early removal": LIKE_SWIFT,
-    "early database removal": LIKE_SWIFT,
-    "one is enough": LIKE_SWIFT,
+    "early removal": (*UNBATCHED, *AVAILABLE),
+    "early database removal": (*UNBATCHED, *AVAILABLE),
+    "one is enough": (*UNBATCHED, *AVAILABLE),
     # These concern a new cluster too, but its first seeds do not expose them.
-    "tombstones forgotten": LIKE_SWIFT,
-    "a vote for an emptied disk": FILES,
-    "nothing withdrawn": FILES,
-    "one phase": FILES,
-    "late uploads ignored": FILES,
-    "snapshots trust clocks": SWIFT_VERSIONS,
-    "pins ignore leases": SWIFT_VERSIONS,
+    "tombstones forgotten": (*UNBATCHED, *AVAILABLE),
+    "a vote for an emptied disk": UNBATCHED,
+    "nothing withdrawn": UNBATCHED,
+    "one phase": UNBATCHED,
+    "late uploads ignored": UNBATCHED,
 }
 """The options of the mutations that do not run with the settings of a new cluster."""
 FOUND = {
     ("plain", 66): "a handoff stored a PUT that failed with 503, and had no container server to update",
-    (
-        "plain",
-        73,
-    ): "after a 503, no server sent the container updates of the replicas that were lost after the footers",
     ("deep", 95): "a server that was killed after an object's commit never sent the container update",
     ("policies", 1): "a replicated database that vanished with its drive caused an unexpected error",
 }
-"""The seeds that found a bug with LIKE_SWIFT, and the bug that each found."""
+"""The seeds that found a bug with UNBATCHED and AVAILABLE, and the bug that each found."""
 
 
 DIRECTED_RACES = (
@@ -97,7 +83,6 @@ PROMISE_CAUGHT_BY = {
     "accounts hear later": "none",
     "handoffs vote": "busy",
     "digests ignored": "killed",
-    "promises forgotten": "none",
     "a vote for an emptied disk": "in-turns",
     "lost databases count": "databases-lost",
     "lost objects count": "objects-lost",
@@ -106,7 +91,7 @@ PROMISE_CAUGHT_BY = {
     "old rings trusted": "left-behind",
 }
 """Mutations of the strong consistency protocol, and the faults that make each visible to clients."""
-SWAPS_CAUGHT_BY = {"logged promises forgotten": "none"}
+SWAPS_CAUGHT_BY = {"promises forgotten": "none"}
 RACE_CAUGHT_BY = {"nothing withdrawn": "busy,clocks"}
 """The same, for mutations that are visible only when all clients write one object."""
 LOCKS_CAUGHT_BY = {"own clock ends retention": "1..10", "locks checked early": "1..20"}
@@ -140,13 +125,6 @@ SCENARIO_CAUGHT_BY = {
     "handed off unconfirmed": "handoff-fragment",
 }
 """Mutations of erasure coding that random faults do not expose, with the directed scenario that does."""
-VERSIONS_CAUGHT_BY = {
-    "version ids trust clocks": "none",
-    "refused versions stay": "none",
-    "overtaken writes stand": "none",
-    "links unchecked": "busy",
-}
-"""Mutations of versioning, and the faults that make each visible to S3 clients."""
 FEATURES_CAUGHT_BY = {
     "scans skipped": "moves",
     "second shard skipped": "splits",
@@ -203,21 +181,21 @@ def test_a_new_cluster_heals_while_its_logs_merge_and_compact(tmp_path):
     (tmp_path / "new").mkdir()
     write_shared(tmp_path / "new", InitPlan(), Admin("account", "user", "key"))
     settings = [
-        (cluster.policies.default.engine, cluster.stored_format, cluster.is_strong)
+        (cluster.policies.default.engine, cluster.is_strong)
         for cluster in map(load_cluster, (tmp_path / "new", *tmp_path.glob("sim-*/p0")))
     ]
     assert len(settings) == 2 and settings[0] == settings[1]
 
 
-def test_a_cluster_with_the_settings_of_swift_heals():
-    seeds_pass(1, 1, *LIKE_SWIFT)
+def test_a_cluster_without_batches_and_strong_consistency_heals():
+    seeds_pass(1, 1, *UNBATCHED, *AVAILABLE)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [LIKE_SWIFT, AVAILABLE], ids=["files", "packed"])
+@pytest.mark.parametrize("options", [UNBATCHED, ()], ids=["unbatched", "packed"])
 @pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies", "lifecycle"])
 def test_the_cluster_heals_without_strong_consistency_in_every_mix(mix, options):
-    seeds_pass(2, 2, "--mix", mix, *options)
+    seeds_pass(2, 2, "--mix", mix, *options, *AVAILABLE)
 
 
 @pytest.mark.long
@@ -225,15 +203,14 @@ def test_the_cluster_heals_without_strong_consistency_in_every_mix(mix, options)
     ("mix", "faults"),
     [("reads", "in-turns"), ("reads", "3"), ("race", "busy,clocks"), ("moves", "none"), ("locks", "busy,killed")],
 )
-@pytest.mark.parametrize("options", [FILES, SWIFT_VERSIONS], ids=["files", "format 4"])
-def test_strong_consistency_holds_in_the_older_formats(mix, faults, options):
-    seeds_pass(1, 1, "--mix", mix, "--faults", faults, *options)
+def test_strong_consistency_holds_without_batches(mix, faults):
+    seeds_pass(1, 1, "--mix", mix, "--faults", faults, *UNBATCHED)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("engine", ["files", "packed"])
-def test_a_drive_that_has_lost_a_write_is_not_trusted(engine):
-    assert "12 seeds, 0 failed" in passes("--engine", engine, "--mix", "lost-write", "--seeds", "1..12")
+@pytest.mark.parametrize("store", ["unbatched", "packed"])
+def test_a_drive_that_has_lost_a_write_is_not_trusted(store):
+    assert "12 seeds, 0 failed" in passes("--store", store, "--mix", "lost-write", "--seeds", "1..12")
 
 
 @pytest.mark.long
@@ -257,19 +234,19 @@ def test_mutations_of_write_batches_and_of_the_packed_engine_are_noticed(mutatio
 
 @pytest.mark.long
 def test_the_cluster_heals_on_the_memory_engine():
-    assert "1 seeds, 0 failed" in passes("--engine", "memory", "--seeds", "1..1")
+    assert "1 seeds, 0 failed" in passes("--store", "memory", "--seeds", "1..1")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies"])
 def test_the_cluster_heals_on_the_memory_engine_in_every_mix(mix):
-    seeds_pass(2, 2, "--engine", "memory", "--mix", mix)
+    seeds_pass(2, 2, "--store", "memory", "--mix", mix)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(("mix", "faults"), [("reads", "in-turns"), ("race", "busy,clocks"), ("moves", "none")])
 def test_strong_consistency_holds_on_the_memory_engine(mix, faults):
-    seeds_pass(2, 2, "--engine", "memory", "--mix", mix, "--faults", faults)
+    seeds_pass(2, 2, "--store", "memory", "--mix", mix, "--faults", faults)
 
 
 @pytest.mark.long
@@ -283,7 +260,7 @@ def test_after_faults_that_look_for_certain_losses_everything_is_there():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), FILES], ids=["new", "files"])
+@pytest.mark.parametrize("options", [(), UNBATCHED], ids=["new", "unbatched"])
 def test_every_acknowledged_change_reaches_its_event_target(options):
     seeds_pass(1, 2, "--mix", "events", *options)
 
@@ -302,7 +279,7 @@ def test_after_all_faults_everything_is_there_by_rsync_and_with_two_policies(mix
 @pytest.mark.long
 @pytest.mark.parametrize(("mix", "seed"), FOUND)
 def test_what_a_seed_has_found_stays_fixed(mix, seed):
-    assert "1 seeds, 0 failed" in passes("--mix", mix, "--seed", str(seed), *LIKE_SWIFT)
+    assert "1 seeds, 0 failed" in passes("--mix", mix, "--seed", str(seed), *UNBATCHED, *AVAILABLE)
 
 
 @pytest.mark.long
@@ -374,14 +351,12 @@ def test_of_competing_conditional_writes_at_most_one_succeeds(options):
 
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", SWAPS_CAUGHT_BY)
-def test_clients_hear_of_it_when_promises_in_the_log_are_forgotten(mutation):
+def test_clients_hear_of_it_when_promises_are_forgotten(mutation):
     assert_heard("swaps", mutation, SWAPS_CAUGHT_BY[mutation])
 
 
-@pytest.mark.long_except("new")
-@pytest.mark.parametrize("options", ["--features races", "--format 4"], ids=["new", "format 4"])
-def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run(options):
-    seeds_pass(1, 1, "--mix", "versions", "--faults", "none", *options.split())
+def test_s3_clients_with_wrong_clocks_see_no_impossible_version_in_one_run():
+    seeds_pass(1, 1, "--mix", "versions", "--faults", "none", "--features", "races")
 
 
 @pytest.mark.long
@@ -405,9 +380,8 @@ def test_s3_clients_notice_nothing_while_sharded_buckets_move():
         ("cut-off", ""),
         ("2", ""),
         ("interrupted", "--scheme 2+2"),
-        ("busy", "--format 4 --features races"),
-        ("2", "--engine files"),
-        ("interrupted", "--scheme 2+2 --engine files"),
+        ("2", "--store unbatched"),
+        ("interrupted", "--scheme 2+2 --store unbatched"),
     ],
 )
 def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options):
@@ -422,8 +396,7 @@ def test_s3_clients_with_wrong_clocks_see_no_impossible_version(faults, options)
         ("none", ""),
         ("3", ""),
         ("interrupted", "--scheme 2+2"),
-        ("3", "--format 4"),
-        ("interrupted", "--scheme 2+2 --engine files"),
+        ("interrupted", "--scheme 2+2 --store unbatched"),
     ],
 )
 def test_snapshots_have_the_right_versions_and_never_change(faults, options):
@@ -434,12 +407,6 @@ def test_snapshots_have_the_right_versions_and_never_change(faults, options):
 @pytest.mark.parametrize("mutation", ["snapshots trust clocks", "pins ignore leases"])
 def test_mutations_of_snapshots_are_noticed(mutation):
     assert_heard("snapshots", mutation, "none")
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("mutation", VERSIONS_CAUGHT_BY)
-def test_mutations_of_versioning_are_noticed(mutation):
-    assert_heard("versions", mutation, VERSIONS_CAUGHT_BY[mutation], "--features")
 
 
 @pytest.mark.long
@@ -472,10 +439,10 @@ def test_failed_requests_are_noticed_when_a_change_lowers_fault_tolerance(mutati
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("engine", ["files", "packed"])
+@pytest.mark.parametrize("store", ["unbatched", "packed"])
 @pytest.mark.parametrize("faults", ["none", "left-behind", "killed,clocks", "3"])
-def test_no_read_misses_an_acknowledged_write_while_the_replica_count_rises(engine, faults):
-    seeds_pass(1, 2, "--mix", "growth", "--engine", engine, "--faults", faults)
+def test_no_read_misses_an_acknowledged_write_while_the_replica_count_rises(store, faults):
+    seeds_pass(1, 2, "--mix", "growth", "--store", store, "--faults", faults)
 
 
 @pytest.mark.long
@@ -485,10 +452,10 @@ def test_a_proxy_whose_ring_has_too_few_replicas_is_noticed(mutation):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("engine", ["files", "packed"])
+@pytest.mark.parametrize("store", ["unbatched", "packed"])
 @pytest.mark.parametrize("faults", ["none", "left-behind", "3"])
-def test_clients_notice_nothing_while_the_partition_power_rises(engine, faults):
-    seeds_pass(1, 1, "--mix", "power", "--engine", engine, "--faults", faults)
+def test_clients_notice_nothing_while_the_partition_power_rises(store, faults):
+    seeds_pass(1, 1, "--mix", "power", "--store", store, "--faults", faults)
 
 
 @pytest.mark.long
@@ -499,7 +466,7 @@ def test_a_server_that_misses_data_under_another_power_is_noticed(mutation):
 
 @pytest.mark.long
 def test_what_clients_heard_gives_away_that_the_oldest_wins():
-    found = simulate("--mix", "reads", "--seed", "1", "--faults", "none", "--mutation", "oldest wins", *FILES)
+    found = simulate("--mix", "reads", "--seed", "1", "--faults", "none", "--mutation", "oldest wins", *UNBATCHED)
     assert found.returncode == 1 and "c/o1: an object older than an acknowledged write: #" in found.stdout
 
 
@@ -516,7 +483,7 @@ def test_what_is_broken_on_purpose_in_other_places_is_noticed(mutation):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), FILES], ids=["new", "files"])
+@pytest.mark.parametrize("options", [(), UNBATCHED], ids=["new", "unbatched"])
 @pytest.mark.parametrize("faults", ["none", "busy,killed", "3"])
 def test_no_locked_version_is_lost(faults, options):
     seeds_pass(1, 1, "--mix", "locks", "--faults", faults, *options)
@@ -536,7 +503,7 @@ def test_erasure_coded_objects_survive_interrupted_writes_a_lost_drive_and_a_new
 
 @pytest.mark.long
 def test_an_object_that_a_read_has_rolled_forward_still_expires():
-    passes("--scheme", "2+2", "--mix", "accounts", *SWIFT_VERSIONS, "--seed", "1")
+    passes("--scheme", "2+2", "--mix", "accounts", "--seed", "1")
 
 
 @pytest.mark.long
@@ -555,10 +522,10 @@ def test_mutations_of_erasure_coding_are_noticed(mutation):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("scheme", "engine"), [("2+2", "packed"), ("4+2", "files")])
+@pytest.mark.parametrize(("scheme", "store"), [("2+2", "packed"), ("4+2", "unbatched")])
 @pytest.mark.parametrize("mix", SCENARIO_CAUGHT_BY.values())
-def test_erasure_coded_objects_survive_the_directed_scenarios(mix, scheme, engine):
-    assert "6 seeds, 0 failed" in passes("--scheme", scheme, "--engine", engine, "--mix", mix, "--seeds", "1..6")
+def test_erasure_coded_objects_survive_the_directed_scenarios(mix, scheme, store):
+    assert "6 seeds, 0 failed" in passes("--scheme", scheme, "--store", store, "--mix", mix, "--seeds", "1..6")
 
 
 @pytest.mark.long
@@ -578,7 +545,7 @@ def test_every_mutation_is_tried():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), ("--scheme", "2+2"), FILES], ids=["copies", "2+2", "files"])
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2"), UNBATCHED], ids=["copies", "2+2", "unbatched"])
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_clients_notice_nothing_while_their_buckets_move(faults, options):
     seeds_pass(1, 1, "--mix", "buckets", "--faults", faults, *options)
@@ -591,7 +558,7 @@ def test_mutations_of_a_move_are_noticed(mutation):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), ("--scheme", "2+2"), FILES], ids=["copies", "2+2", "files"])
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2"), UNBATCHED], ids=["copies", "2+2", "unbatched"])
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_clients_notice_nothing_while_objects_change_their_class(faults, options):
     seeds_pass(1, 1, "--mix", "classes", "--faults", faults, *options)
@@ -603,7 +570,7 @@ def test_a_body_that_is_deleted_too_early_is_noticed():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", [(), ("--scheme", "2+2"), FILES], ids=["copies", "2+2", "files"])
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2"), UNBATCHED], ids=["copies", "2+2", "unbatched"])
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_listings_stay_consistent_while_shards_are_split_and_merged(faults, options):
     seeds_pass(1, 1, "--mix", "shards", "--faults", faults, *options)

@@ -4,11 +4,11 @@ import pytest
 
 from tests.sim.test_sim import assert_noticed, seeds_pass
 
-MUTATIONS = ("last arrival wins", "deletions dropped", "failures skipped", "echoes written")
+MUTATIONS = ("deletions dropped", "failures skipped", "echoes written")
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("options", ["", "--scheme 2+2", "--format 4", "--engine files"])
+@pytest.mark.parametrize("options", ["", "--scheme 2+2", "--store unbatched"])
 def test_two_sites_converge(options):
     seeds_pass(1, 4, "--mix", "sites", *options.split())
 

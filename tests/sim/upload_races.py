@@ -5,11 +5,10 @@ Each race has its own key and upload, and is of one of two kinds:
 - A completion runs beside two other steps, and a last one follows them. A step completes the upload with the same list
   of parts or with another one, replaces a part, or aborts the upload.
 - Several clients upload different bytes as one part, which may be new. Each then completes the upload with its own
-  bytes, even if it has got no acknowledgement. Their proxies stall before some writes. Only native uploads have this
-  kind, because the parts of the others are not written conditionally (decision 85).
+  bytes, even if it has got no acknowledgement. Their proxies stall before some writes.
 
 Any step may be refused. But an acknowledged object must stay readable with the bytes that its completion chose, and so
-must any other object that a client can find. Only one completion of a native upload stores an object.
+must any other object that a client can find. Only one completion of an upload stores an object.
 """
 
 import random
@@ -21,7 +20,6 @@ from xml.etree.ElementTree import fromstring
 
 import eventlet
 
-from objstore.core.uploads import is_native_id
 from tests.sim.s3_requests import S3Requests, document_of
 from tests.sim.world import Proxy, World
 from tests.support.storage_nodes import Answer
@@ -77,7 +75,7 @@ class UploadRace:
                 self._put_part(number, body, chance.choice(self.world.proxies))
 
     def run(self, chance: random.Random) -> None:
-        if is_native_id(self._target.rpartition("=")[2]) and chance.random() < 0.4:
+        if self._target and chance.random() < 0.4:
             self._race_for_one_part(chance)
         elif self._target:
             self._race_with_completion(chance)
@@ -136,7 +134,7 @@ class UploadRace:
     def problems(self, proxy: Proxy, *, may_fail: bool) -> Iterator[str]:
         """Reads the objects of the upload. may_fail: Whether faults excuse a 5xx status or a missing response."""
         yield from (f"a completion has reported another's object: {self.path}: {each}" for each in self.misreported)
-        if is_native_id(self._target.rpartition("=")[2]) and len(set(self.acknowledged)) > 1:
+        if len(set(self.acknowledged)) > 1:
             yield f"several completions have stored an object: {self.path}: {self.acknowledged}"
         for target, etag in self._targets(proxy):
             answer = self.requests.send(proxy, "GET", target)

@@ -15,7 +15,7 @@ from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
 from tests.sim.host import HOST, Process
 from tests.sim.network import Network
-from tests.sim.new_cluster import CONSISTENCY, ENGINE, stored_format_of
+from tests.sim.new_cluster import CONSISTENCY
 from tests.sim.nodes import PORTS, Node, make_proxy
 from tests.sim.stores import STORES, PackedStore
 
@@ -65,11 +65,10 @@ class World:
     root: An empty directory on a memory file system.
     policy_count: The number of POLICIES that are configured, starting with the first.
     skews_s: The possible offsets of the clocks.
-    engine: The storage engine of every policy, as a key of STORES.
     scheme: The erasure coding of the first policy. The cluster then has one node more than the scheme has fragments.
     beside: Another cluster on the same network. The nodes and proxies of this one are then numbered from 10.
     is_small: The cluster has one node and one replica, which costs a third of the CPU time.
-    stored_format: By default that of a new cluster with this engine.
+    store: How every policy stores its objects, as a key of STORES.
     consistency: The value of that setting, unless start() is given another.
     replica_count: That of every replicated ring.
     """
@@ -79,19 +78,16 @@ class World:
         root: Path,
         policy_count: int = 1,
         skews_s: Sequence[float] = SKEWS_S,
-        engine: str = ENGINE,
         scheme: ErasureScheme | None = None,
         beside: World | None = None,
         is_small: bool = False,
-        stored_format: int | None = None,
+        store: str = "packed",
         consistency: str = CONSISTENCY,
         replica_count: int = 3,
     ) -> None:
-        newest_format = stored_format_of(ENGINE if engine == "native" else engine)
-        self.stored_format = stored_format or newest_format
         self.consistency = consistency
         self._first = 0 if beside is None else 10
-        self.store = STORES[engine]
+        self.store = STORES[store]
         self.root = root = root if beside is None else root / "second"
         self.scheme = scheme
         self.on_put: Callable[[Proxy], None] = lambda proxy: None
@@ -146,7 +142,7 @@ class World:
         conf = SWIFT_CONF.replace("simulated", "simulated" + "-second" * bool(self._first))
         conf += "" if self.scheme is None else _ERASURE_CODING.format(self.scheme)
         conf += engine + (_SECOND_POLICY + engine) * (self.policy_count - 1)
-        conf += f"[objstore]\nconsistency = {self.consistency}\nstored_format = {self.stored_format}\n"
+        conf += f"[objstore]\nconsistency = {self.consistency}\n"
         for name, directory in self.directories.items():
             (directory / "swift.conf").write_text(conf)
             self.push_rings(name)

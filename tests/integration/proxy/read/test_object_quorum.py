@@ -5,7 +5,7 @@ import time
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.object_access.order import Committing
+from objstore.core.version_names import follow_up_timestamp
 from objstore.proxy.read import object_quorum
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from tests.support.http import wait_until
@@ -171,7 +171,7 @@ def test_the_link_of_a_slow_upload_is_not_returned_from_one_replica(nodes, proxy
     began_s = time.time() - 3600
     proxy.put(PATH, {"x-timestamp": Timestamp.from_seconds(began_s - 1).internal}, body=b"old")
     with Away(nodes, first), Away(nodes, third):
-        proxy.put(PATH, {"x-timestamp": Committing(Timestamp.from_seconds(began_s)).stamp.internal}, body=b"link")
+        proxy.put(PATH, {"x-timestamp": follow_up_timestamp(Timestamp.from_seconds(began_s)).internal}, body=b"link")
     with Away(nodes, first), Away(nodes, second):
         proxy.put(PATH, body=b"concurrent")
     nodes.refuses = lambda kind, node, environ: environ["REQUEST_METHOD"] == "SSYNC"
