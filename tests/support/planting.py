@@ -5,13 +5,14 @@ Paths are container/object in the administrator's account, unless they begin wit
 
 import json
 import shutil
+import tempfile
 from contextlib import closing
 from pathlib import Path
 from urllib.parse import quote
 
 from objstore.cluster.local.servers import read_servers
 from objstore.core.entries import entry_name
-from objstore.core.policy import PACKED_BYTES_MAX, policy_directory
+from objstore.core.policy import policy_directory
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.timestamp import Timestamp
 from objstore.db.connection import connect
@@ -23,6 +24,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.engine import DiskEngine
+from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.resolve import resolve
 from tests.s3.client import Client
 from tests.s3.signing import Signer
@@ -37,7 +39,7 @@ ACCOUNT = "AUTH_admin"
 POLICIES = {"packed": "3", "coded": "2+2", "files": "3"}
 """The scheme of each policy. A Bucket of the policy `files` stores FILE_BODY unless a test names another body."""
 BODY = bytes(range(256)) * 20
-FILE_BODY = BODY * (PACKED_BYTES_MAX // len(BODY) + 1)
+FILE_BODY = BODY * (BODY_BYTES_MAX // len(BODY) + 1)
 """It is too large to be packed, so each replica is a file in Swift's layout."""
 _VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 
@@ -209,9 +211,16 @@ class Drives:
             with self._engine(place, index).open(address) as stored:
                 body = stored.body.pread(stored.size, 0)
             self.remove([copy])
-            devices = Devices(Path(place.path).parent, mount_check=False)
-            files = DiskEngine(devices, self.disks.cluster.secrets, SystemClock(), fs=Fs())
-            files.store(address, body, stored.crc32c, stored.timestamp, stored.headers)
+            with tempfile.TemporaryDirectory(dir=self.etc.parent) as scratch:
+                Path(scratch, place.device).mkdir()
+                devices = Devices(Path(scratch), mount_check=False)
+                files = DiskEngine(devices, self.disks.cluster.secrets, SystemClock(), fs=Fs())
+                files.store(address, body, stored.crc32c, stored.timestamp, stored.headers)
+                below = Path(policy_directory("objects", index), str(partition))
+                folder = below / hash_hex[-3:] / hash_hex
+                shutil.copytree(Path(scratch, place.device, folder), place.path / folder)
+            with open(place.path / below / "hashes.invalid", "a") as invalid:
+                invalid.write(f"{hash_hex[-3:]}\n")
 
     def places(self, policy_index=0):
         return self.disks.places(self.disks.object_rings[policy_index])
