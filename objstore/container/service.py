@@ -8,18 +8,17 @@ from objstore.container.account_update import AccountUpdates, is_unacknowledged
 from objstore.container.reporter import CountReporter
 from objstore.container.settings import ContainerServerSettings
 from objstore.container.template import ContainerTemplate
-from objstore.core.entries import ENTRIES_FORMAT
 from objstore.core.errors import BadRequest
 from objstore.core.http import metadata_headers
 from objstore.core.names import SHARDS_PREFIX, BackendPath
 from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerBroker, ContainerStat
+from objstore.db.container.broker import ContainerBroker
+from objstore.db.container.stat import ContainerStat
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.wsgi.request import Request
 from objstore.wire import name_claim
-from objstore.wire.container_change import may_create
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.update_targets import UpdateTarget
 
@@ -45,8 +44,7 @@ class ContainerService:
     def broker(self, path: BackendPath) -> ContainerBroker:
         """Returns the broker of the container that a path names. Raises DeviceUnavailable."""
         assert path.account is not None and path.container is not None
-        database = self.node.database(path, path.account, path.container)
-        return ContainerBroker(database, may_log=self.node.stored_format >= ENTRIES_FORMAT)
+        return ContainerBroker(self.node.database(path, path.account, path.container))
 
     def note_change(self, path: BackendPath, broker: ContainerBroker) -> None:
         """Records that a container may have to be reported to its account."""
@@ -77,10 +75,8 @@ class ContainerService:
         """Raises BadRequest if the metadata exceeds the limits of a container."""
         meta.check_limits(metadata, META_PREFIX, self.node.limits)
 
-    def may_create(self, request: Request, account: str) -> bool:
-        """Returns whether a row or shard range creates its container if the container is missing."""
-        if may_create(request.header):
-            return True
+    def may_create(self, account: str) -> bool:
+        """Returns whether a row creates its container if the container is missing."""
         return self.node.is_auto_created(account) and not account.startswith(SHARDS_PREFIX)
 
     def policy_of(self, request: Request, header: str = POLICY_INDEX) -> int | None:

@@ -4,7 +4,7 @@
   after a change, and the container-updater repeats what was lost.
 - A retired root or shard forwards the rows that its shards may lack, and then drops its rows. The container server does
   so soon after the retirement or a late row, and the container-replicator in each pass until it has succeeded.
-- A container that Swift has sharded moves late rows to its shards too, which is safe beside Swift's sharder.
+- A container that Swift has sharded moves late rows to its shards too.
 """
 
 import json
@@ -23,7 +23,8 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER
 from objstore.core.timestamp import Timestamp
 from objstore.db.container import retired, shards
-from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerStat, ContainerState
+from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerState
+from objstore.db.container.stat import ContainerStat
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import outbound
 from objstore.http.status import HTTPStatus

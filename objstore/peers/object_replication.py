@@ -40,15 +40,13 @@ class ReplicateCalls:
     client: NodeClient
     part_power: Callable[[int], int | None] = lambda policy_index: None
 
-    def suffix_hashes(
-        self, node: ReplicaLocation, policy_index: int, partition: str, *, is_erasure_coded: bool = False
-    ) -> RemoteHashes | NodeFailure:
+    def suffix_hashes(self, node: ReplicaLocation, policy_index: int, partition: str) -> RemoteHashes | NodeFailure:
         """Returns the peer's suffix hashes of a partition."""
         response = self._request(node, policy_index, replicate_objects.path(partition), change_tokens.WANTED)
         if isinstance(response, NodeFailure):
             return response
         try:
-            hashes = replicate_objects.decode(response.body, is_erasure_coded=is_erasure_coded)
+            hashes = replicate_objects.decode(response.body)
             return RemoteHashes(hashes, change_tokens.token_in(response.headers))
         except ValueError as error:
             return NodeFailure.of_lie(node, str(error))
@@ -61,7 +59,7 @@ class ReplicateCalls:
     def summaries(
         self, node: ReplicaLocation, policy_index: int, partitions: Sequence[int]
     ) -> dict[int, PartitionSummary] | NodeFailure:
-        """Returns the summaries that the peer provides, which are none if it does not support the request."""
+        """Returns the summaries that the peer provides."""
         response = self._request_summaries(node, policy_index, partitions, summaries.CONTENT_TYPE)
         if isinstance(response, NodeFailure):
             return response
@@ -84,11 +82,11 @@ class ReplicateCalls:
         """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
         return self.client.request(node, "REPLICATE", f"/{partition}", [of_policy(policy_index), *headers], body)
 
-    def losses(self, node: ReplicaLocation, policy_index: int, query: LossQuery) -> LossReport | NodeFailure | None:
-        """Returns the peer's report of its damage markers, or None if it does not support the request."""
+    def losses(self, node: ReplicaLocation, policy_index: int, query: LossQuery) -> LossReport | NodeFailure:
+        """Returns the peer's report of its damage markers."""
         return query_losses(self.client, node, query, self._subject(policy_index))
 
-    def losses_of(self, policy_index: int) -> Callable[[ReplicaLocation, LossQuery], LossReport | NodeFailure | None]:
+    def losses_of(self, policy_index: int) -> Callable[[ReplicaLocation, LossQuery], LossReport | NodeFailure]:
         """Returns losses() for one policy."""
         return lambda node, query: self.losses(node, policy_index, query)
 

@@ -3,7 +3,6 @@
 See doc/formats/servers.md.
 """
 
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache, partial
@@ -22,20 +21,19 @@ from objstore.core.entries import entry_name, key_of
 from objstore.core.format_conversion import CONVERTS
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
-from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.replicas import void_tombstone
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import parse_version_name
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import ON_CONFLICT, ConflictRule
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.backoff import pause_before_retry
 from objstore.proxy.consistency.conditional_write import (
     ConditionalWrite,
+    PromisedWrite,
     WriteAttempt,
+    WriteSender,
     is_conditional,
 )
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
@@ -87,7 +85,7 @@ from objstore.wire.consistency.promise import WriteOrder, plain_headers
 from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.entries import KEY_PROMISE, KEYED
 from objstore.wire.fragments import COMMIT
-from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
+from objstore.wire.object_change import CLEANS_QUEUE
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import POLICY_INDEX, of_policy
 from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE, of_shard, shard_path
@@ -146,11 +144,6 @@ class ObjectChange(NamedTuple):
         return self.place.settings.is_strong and not _has_own_timestamp(self.request)
 
     @property
-    def is_tentative(self) -> bool:
-        """Whether the same holds for a timestamp that a filter has chosen. The filter then does the retrying."""
-        return self.place.settings.is_strong and self.request.environ.get(ON_CONFLICT) is ConflictRule.TENTATIVE
-
-    @property
     def own_timestamp(self) -> Timestamp | None:
         """The timestamp that an internal client has supplied, or None."""
         return self.stamp if _has_own_timestamp(self.request) else None
@@ -162,9 +155,6 @@ class ObjectChange(NamedTuple):
         if move is None or names_policy(self.request.environ):
             return False
         return move.is_running or move.policy != self.policy_index
-
-
-WriteComparison = ConditionalWrite | SpanningWrite
 
 
 class ObjectChanges:
@@ -186,26 +176,19 @@ class ObjectChanges:
         self._records = records if services.settings.is_strong else None
         self._rule = WriteRule(infos or InfoCache(services))
 
-    def execute(
-        self,
-        change: ObjectChange,
-        comparison: WriteComparison | None,
-        write: Callable[[WriteAttempt], ReplicatedWrite],
-    ) -> WriteOutcome:
+    def execute(self, change: ObjectChange, comparison: PromisedWrite | None, write: WriteSender) -> WriteOutcome:
         """Calls write() in the required order."""
-        request = change.request
+        if comparison is not None and comparison.follows_moves:
+            return comparison.execute(write)
         cohorts.next_stage()
-        if isinstance(comparison, ConditionalWrite):
-            return self._write_in_one_policy(change, comparison, write)
         if comparison is not None:
-            return comparison.execute(change.own_timestamp, write)
-        if change.is_strictly_ordered or change.is_tentative:
+            return self._write_in_one_policy(change, comparison, write)
+        if change.is_strictly_ordered:
             return self._write_in_order(change, write)
-        return write_with_retries(request, self._services.clock, change.stamp, lambda stamp: write(WriteAttempt(stamp)))
+        request, clock = change.request, self._services.clock
+        return write_with_retries(request, clock, change.stamp, lambda stamp: write(WriteAttempt(stamp)))
 
-    def _write_in_one_policy(
-        self, change: ObjectChange, comparison: ConditionalWrite, write: Callable[[WriteAttempt], ReplicatedWrite]
-    ) -> WriteOutcome:
+    def _write_in_one_policy(self, change: ObjectChange, comparison: PromisedWrite, write: WriteSender) -> WriteOutcome:
         """Runs a conditional write. It starts again if a move has begun, because it has then compared too little."""
 
         def write_unless_moved(attempt: WriteAttempt) -> ReplicatedWrite:
@@ -214,7 +197,7 @@ class ObjectChanges:
             return write(attempt)
 
         with suppress(Rerouted):
-            written = comparison.execute(change.own_timestamp, write_unless_moved)
+            written = comparison.execute(write_unless_moved)
             is_refused = isinstance(written, Response) and written.status < HTTPStatus.INTERNAL_SERVER_ERROR
             if not (is_refused and self.has_missed_move(change)):
                 return written
@@ -272,7 +255,7 @@ class ObjectChanges:
             change = change._replace(expires=change.expires + max(0, int(stamp.seconds - change.stamp.seconds)))
         return change._replace(stamp=stamp, is_keyed=True)
 
-    def _write_in_order(self, change: ObjectChange, write: Callable[[WriteAttempt], ReplicatedWrite]) -> WriteOutcome:
+    def _write_in_order(self, change: ObjectChange, write: WriteSender) -> WriteOutcome:
         """Writes so that no reader sees this write, then another, and then this one again."""
         method, attempts = (
             change.request.method,
@@ -290,7 +273,6 @@ class ObjectChanges:
             match attempts.decide(
                 stands=partial(is_done_by_quorum, written, method),
                 may_be_read=lambda: not self.is_withdrawn(change, stamp, written),
-                has_fixed_time=change.is_tentative,
             ):
                 case ConflictOutcome.STANDS:  # It also passes a later write that only a minority has.
                     again = self.if_unchanged(change, stamp, retry_at, write)
@@ -302,12 +284,6 @@ class ObjectChanges:
                 case ConflictOutcome.IN_DOUBT:
                     # A conditional write may have missed this one. Only a POST cannot have changed its condition.
                     return self.unabortable_outcome(change, stamp, written, is_ordered=is_ordered and method == "POST")
-                case ConflictOutcome.REFUSED:
-                    # The filter may count the write as overwritten, so listings must include the write that it met.
-                    is_settled = self._has_met_only_posts(change, stamp) or self.is_successor_listed(
-                        change, stamp, written
-                    )
-                    return failure(HTTPStatus.CONFLICT if is_settled else HTTPStatus.SERVICE_UNAVAILABLE)
                 case ConflictOutcome.GIVEN_UP:
                     return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             is_ordered = is_ordered or meets_every_majority(written, written.counted_replies)
@@ -322,13 +298,6 @@ class ObjectChanges:
             resolve,
             lambda written: written.counted_replies,
         )
-
-    def _has_met_only_posts(self, change: ObjectChange, stamp: Timestamp) -> bool:
-        """Returns whether the object's body is still older than a refused write, which therefore has no successor."""
-        request = BackendRequest("HEAD", change.place.path, plain_headers(self.headers(change)))
-        found = reader_of(self._services, change.place, change.is_replicated).head(request, is_newest=True)
-        times = ReplicaTimes.of(found.is_found, found.headers)
-        return found.is_found and times.data < stamp <= times.touched
 
     def unabortable_outcome(
         self, change: ObjectChange, stamp: Timestamp, written: ReplicatedWrite, *, is_ordered: bool = False
@@ -384,7 +353,7 @@ class ObjectChanges:
         ) and is_abort_timely(stamp, self._services.clock)
 
     def if_unchanged(
-        self, change: ObjectChange, seen: Timestamp, stamp: Timestamp, write: Callable[[WriteAttempt], ReplicatedWrite]
+        self, change: ObjectChange, seen: Timestamp, stamp: Timestamp, write: WriteSender
     ) -> ReplicatedWrite | None:
         """Calls write() with the timestamp `stamp` if a majority has nothing later than `seen`.
 
@@ -400,26 +369,26 @@ class ObjectChanges:
         written = write(WriteAttempt(stamp, WriteOrder.PROMISED))
         return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None
 
-    def comparison(self, change: ObjectChange) -> WriteComparison | None:
+    def comparison(self, change: ObjectChange) -> ConditionalWrite | SpanningWrite | None:
         """Returns the conditional write for the change, or None if no condition, removal check or move needs one."""
-        removal, move = self._removal_check(change), change.container.move
+        removal, move, fixed = self._removal_check(change), change.container.move, change.own_timestamp
         if move is not None and self._records is not None and change.spans_policies:
             request, names, index, headers = change.request, change.names, change.policy_index, self.headers(change)
             return SpanningWrite(
-                self._services, self._records, request, names, index, move, headers, change.stamp, removal
+                self._services, self._records, request, names, index, move, headers, change.stamp, fixed, removal
             )
         if removal is None and not is_conditional(change.request):
             return None
         headers = self.headers(change)
         return ConditionalWrite(
-            self._services, change.place, change.request, headers, use_replication=change.is_replicated, removal=removal
+            self._services, change.place, change.request, headers, fixed, removal, use_replication=change.is_replicated
         )
 
     def _removal_check(self, change: ObjectChange) -> RemovalCheck | None:
         request, place, names = change.request, change.place, change.names
         if not is_guarded(names[0], names[1], change.container) or request.method == "POST":
             return None
-        if _creates_version(change) or CONVERTS in request.environ:
+        if CONVERTS in request.environ:
             return None
         reader = reader_of(self._services, place, change.is_replicated)
         now = partial(replica_time, self._services, place, change.is_replicated)
@@ -534,8 +503,6 @@ class ObjectChanges:
         databases = self.row_places(change)
         listed, rows = next(iter(databases.items()))
         common = [*common, *_routing(change, listed)]
-        if place.ring.next_part_power is not None:
-            common.append((title(NEXT_PART_POWER), str(place.ring.next_part_power)))
         queue = None
         if change.expires is not None:
             queue = self._services.expiry_queue.container(change.expires, account, container, obj)
@@ -556,9 +523,7 @@ class ObjectChanges:
                 self._add_queue(found, queue, servers, replicated, is_coded)
             return [BackendRequest(method, place.path, headers, body) for headers in found]
 
-        if change.policy_index in self._services.batched_policies:
-            return BatchablePlan(requests, method, common, obj, change.policy_index, databases)
-        return requests
+        return BatchablePlan(requests, method, common, obj, change.policy_index, databases)
 
     def row_places(self, change: ObjectChange) -> dict[str, RingLocation]:
         """Returns the databases that get the row, by account/container. The listed one comes first."""
@@ -612,18 +577,6 @@ def _row_headers(
         target_headers(CONTAINER, partition, nodes, use_replication=replicated)
         for nodes in (for_every_slot(assigned, ring.primaries(partition)) if is_coded else assigned)
     ]
-
-
-def _creates_version(change: ObjectChange) -> bool:
-    """Returns whether a PUT stores a version with the timestamp in its name.
-
-    Such a PUT removes nothing, because no object of that name has an earlier timestamp.
-    """
-    request, (_, container, name) = change.request, change.names
-    if request.method != "PUT" or not container.startswith(VERSIONS_PREFIX) or not _has_own_timestamp(request):
-        return False
-    parsed = parse_version_name(name)
-    return parsed is not None and parsed[1] == change.stamp.internal
 
 
 def _has_own_timestamp(request: Request) -> bool:
