@@ -27,6 +27,7 @@ from objstore.db import on_disk
 from objstore.db.account import broker
 from objstore.db.connection import connect
 from objstore.db.container import broker as container
+from objstore.db.container import stat_changes
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
 from objstore.db.merge import ContainerRow
@@ -131,7 +132,7 @@ def add_listing(directory: ClusterDirectory, name: str, names: Sequence[str]) ->
     etag = hashlib.md5(BODY, usedforsecurity=False).hexdigest()
 
     def initialize(connection: Connection, new_id: str) -> None:
-        container.initialize(connection, ACCOUNT, name, now, now, 0, new_id, {})
+        stat_changes.initialize(connection, ACCOUNT, name, now, now, 0, new_id, {})
         for start in range(0, len(names), _ROWS_AT_ONCE):
             rows = [
                 ObjectRow(
@@ -241,7 +242,7 @@ class _Disks:
         live = sum(not row.deleted for row in rows)
 
         def initialize(connection: Connection, new_id: str) -> None:
-            container.initialize(connection, ACCOUNT, name, now, now, 0, new_id, {})
+            stat_changes.initialize(connection, ACCOUNT, name, now, now, 0, new_id, {})
             merge_object_rows(connection, rows)
             connection.execute(
                 "UPDATE container_info SET reported_put_timestamp = ?, reported_object_count = ?, "

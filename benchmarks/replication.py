@@ -38,7 +38,7 @@ from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
-from objstore.storage.files.engine import DiskEngine
+from objstore.storage.packed.engine import PackedEngine
 from tests.support.cluster import Cluster, like_a_newcomers
 
 REPOSITORY = Path(__file__).parents[1]
@@ -61,8 +61,15 @@ class Bench:
         self.secrets = load_cluster(etc).secrets
         ports = sorted({device.port for device in self.ring.devices if device is not None})
         self.nodes = dict(zip(ports, cluster.nodes, strict=True))
+        # Without a partition power, an engine writes only files.
         self.engines = {
-            node: DiskEngine(Devices(cluster.directory.nodes / node, False), self.secrets, SystemClock(), fs=HastyFs())
+            node: PackedEngine(
+                Devices(cluster.directory.nodes / node, False),
+                self.secrets,
+                SystemClock(),
+                lambda index: None,
+                fs=HastyFs(),
+            )
             for node in self.nodes.values()
         }
 

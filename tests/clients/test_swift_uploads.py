@@ -12,7 +12,7 @@ from tests.clients.swift_peer import ACCOUNT, KEY, USER
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support import storage_nodes
-from tests.support.old_uploads import KnownUpload, only_native
+from tests.support.old_uploads import KnownUpload
 from tests.support.ports import PortBlock
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import wanted
@@ -50,7 +50,7 @@ def written(tmp_path):
     return tmp_path / "peer" / "devices" / "d1", {key: upload for key, (upload, _) in uploads.items()}
 
 
-def test_swifts_uploads_need_only_the_native_protocol(written, tmp_path, monkeypatch):
+def test_swifts_uploads_are_completed_read_and_deleted(written, tmp_path, monkeypatch):
     drive, ids = written
     monkeypatch.setattr(storage_nodes, "SWIFT_CONF", swift_peer.SWIFT_CONF)
     monkeypatch.setattr(storage_nodes, "PART_POWER", 3)
@@ -62,22 +62,21 @@ def test_swifts_uploads_need_only_the_native_protocol(written, tmp_path, monkeyp
         assert convert_uploads(s3.swift.app, ACCOUNT, "bucket", lambda _, size: copied.append(size)) == []
         assert (len(copied), sum(copied)) == (9, 21)
         uploads = {key: KnownUpload(s3, "bucket", key, upload) for key, upload in ids.items()}
-        with only_native(s3):
-            listed = s3.request("GET", "/bucket", "uploads").texts("UploadId")
-            assert listed == [ids["aborted"], ids["dir/open"], ids["untyped"]]
-            for key in ("dir/open", "untyped"):
-                assert uploads[key].list_parts().texts("PartNumber") == ["1", "2", "10"]
-                assert uploads[key].put(2, b"BB").status == 200
-                assert [uploads[key].complete().status, uploads[key].complete().status] == [200, 200]
-                assert s3("GET", "bucket", key).body == b"aaaaBBc"
-            assert s3("HEAD", "bucket", "dir/open").headers.items() >= TYPED.items()
-            assert s3("HEAD", "bucket", "untyped").headers["content-type"].endswith("/octet-stream")
+        listed = s3.request("GET", "/bucket", "uploads").texts("UploadId")
+        assert listed == [ids["aborted"], ids["dir/open"], ids["untyped"]]
+        for key in ("dir/open", "untyped"):
+            assert uploads[key].list_parts().texts("PartNumber") == ["1", "2", "10"]
+            assert uploads[key].put(2, b"BB").status == 200
+            assert [uploads[key].complete().status, uploads[key].complete().status] == [200, 200]
+            assert s3("GET", "bucket", key).body == b"aaaaBBc"
+        assert s3("HEAD", "bucket", "dir/open").headers.items() >= TYPED.items()
+        assert s3("HEAD", "bucket", "untyped").headers["content-type"].endswith("/octet-stream")
 
-            assert s3("GET", "bucket", "complete", query={"partNumber": "2"}).body == b"bb"
-            asked = {"x-amz-object-attributes": "ObjectParts"}
-            attributes = s3("GET", "bucket", "complete", query={"attributes": ""}, headers=asked)
-            assert attributes.texts("Size") == ["4", "2", "1"] and s3.deleted_later == []
-            assert s3("DELETE", "bucket", "complete").status == 204
-            rows = json.loads(s3.swift.get(f"/v1/{ACCOUNT}/bucket+segments", query="format=json").body)
-            assert s3.deleted_later == [("bucket+segments", row["name"]) for row in rows] and len(rows) == 3
-            assert uploads["aborted"].abort().status == 204 and len(s3.deleted_later) == 6
+        assert s3("GET", "bucket", "complete", query={"partNumber": "2"}).body == b"bb"
+        asked = {"x-amz-object-attributes": "ObjectParts"}
+        attributes = s3("GET", "bucket", "complete", query={"attributes": ""}, headers=asked)
+        assert attributes.texts("Size") == ["4", "2", "1"] and s3.deleted_later == []
+        assert s3("DELETE", "bucket", "complete").status == 204
+        rows = json.loads(s3.swift.get(f"/v1/{ACCOUNT}/bucket+segments", query="format=json").body)
+        assert s3.deleted_later == [("bucket+segments", row["name"]) for row in rows] and len(rows) == 3
+        assert uploads["aborted"].abort().status == 204 and len(s3.deleted_later) == 6

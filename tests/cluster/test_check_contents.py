@@ -76,6 +76,8 @@ def checked(tmp_path_factory):
                 drives.sql(name, statement, count=count)
         drives.sql("undecided", QUOTA.format(910000), count=1)
         drives.sql("undecided", QUOTA.format(920000), count=2)
+        for name in ("setting", "undecided"):
+            drives.lose_second_copies(name)  # They would reveal the changed setting.
         found.quick, found.read = check_store(etc, read_share=0), check_store(etc)
         found.repair, found.after = check_store(etc, repairs=True), check_store(etc)
         found.now = {name: state_of(drives, name) for name in (*CASES, "undecided")}

@@ -6,10 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from objstore.ring.identity import read_labels
 from tests.soak.faults import empty, flip
 from tests.support.healing import OneDirectory, Scene, prepared, started
 from tests.support.mounts import Mount
 from tests.support.packed import LARGE
+from tests.support.store_check import accept_all_losses
 
 pytestmark = pytest.mark.cluster
 
@@ -74,7 +76,11 @@ def test_a_disk_comes_back_as_it_was_before_much_was_deleted(scene, cluster):
 
 @pytest.mark.long
 def test_the_disks_of_two_nodes_are_swapped(scene, cluster):
-    """The operator keeps them there by removing their labels. Replication moves their data to the right nodes."""
+    """The operator keeps them there by removing their labels. Replication moves their data to the right nodes.
+
+    To the cluster, two drives were replaced at once, which three replicas do not tolerate. It cannot prove that they
+    had nothing else, so the operator has to accept a loss, which names no bucket and no object.
+    """
     fill(scene, "swapped", 12)
     scene.heal()
     first, second = (cluster.device_path(node) for node in ("n2", "n4"))
@@ -84,9 +90,15 @@ def test_the_disks_of_two_nodes_are_swapped(scene, cluster):
     second.rename(first)
     first.with_name("aside").rename(second)
     for drive in (first, second):
-        shutil.rmtree(drive / "identity")
+        for ring in read_labels(drive):
+            (drive / "identity" / ring).unlink()
     for node in ("n2", "n4"):
         cluster.start_node(node)
+    for _ in range(2):
+        scene.round()
+    plan, _ = accept_all_losses(cluster.directory.etc)
+    print("PLAN", plan, list(cluster.directory.root.glob("cache/*/votes*")))
+    assert not any(each["account"] or each["bucket"] or each["key"] for each in plan), plan
     scene.heal()
 
 

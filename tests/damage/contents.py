@@ -14,8 +14,8 @@ from zlib import crc32
 
 from objstore.core import pickles
 from objstore.db.location import Location
-from objstore.db.pending.codec import items_of
 from objstore.db.pending.journal import RowJournal
+from objstore.db.pending.records import parse as parse_rows
 from objstore.runtime.checksum import crc32c
 from objstore.storage.packed import records
 from objstore.storage.packed.records import HEADER, HEADER_BYTES
@@ -178,10 +178,9 @@ def _removes(record: LogRecord, name: str) -> bool:
 # Databases
 
 
-def pending_records(data: bytes) -> Iterator[tuple[int, int, tuple]]:
-    for record in re.finditer(rb":([^:]+)", data):
-        with suppress(Exception):  # The record is damaged.
-            yield *record.span(), tuple(items_of(record[1]))
+def pending_rows(data: bytes) -> list[tuple]:
+    """Returns the items of each intact record in a row journal's data."""
+    return parse_rows(data, tuple).rows
 
 
 def _database(path: Path) -> DatabaseContents:
@@ -204,7 +203,7 @@ def _database(path: Path) -> DatabaseContents:
             )
     location = Location(str(path.parents[4]), path.parents[3].name, path.parents[2].name, path.parent.name)
     unmerged = RowJournal(location.device_path, location.datadir).read_unrepaired(location)
-    for *_, items in pending_records(unmerged):
+    for items in pending_rows(unmerged):
         if len(items) >= 6:
             rows.append((*items[:3], items[5]) if is_account else items[:6])
     newest = {str(row[0]): row for row in sorted(rows, key=lambda row: str(row[1])[_TIME])}

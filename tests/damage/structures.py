@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from objstore.db.pending import journal_file
 from objstore.runtime.disk import prepared
-from tests.damage.contents import log_records, object_path, pending_records
+from tests.damage.contents import log_records, object_path, pending_rows
 
 _FRAMES = {
     journal_file.START: "start",
@@ -91,7 +91,7 @@ def of_row_journal(path: Path) -> Iterator[Region]:
         start, offset = offset, offset + journal_file.size_of([frame])
         if frame.kind == journal_file.REPLACE:
             regions.pop(frame.key, None)
-        subject = " ".join(f"{items[0]} {items[1][:16]}" for *_, items in pending_records(frame.data))
+        subject = " ".join(f"{items[0]} {items[1][:16]}" for items in pending_rows(frame.data))
         regions.setdefault(frame.key, []).append((_FRAMES[frame.kind], subject, start, offset))
     stripe = journal_file.STRIPE_BYTES
     for structure, subject, start, end in [*sum(regions.values(), []), ("prepared space", "", offset, offset + 512)]:

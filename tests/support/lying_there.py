@@ -20,13 +20,10 @@ from objstore.middleware.objects.slo.headers import SLO_ETAG
 from objstore.replication.fragments.rebuild import decoder_for
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Device, Ring
-from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
-from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
-from objstore.storage.files.audit import examine
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.replicas import AuditFailure, DamagedObject
+from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import hash_parts, resolve, versions_of
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH
@@ -162,8 +159,7 @@ class Disks:
         for place in self.places(ring):
             drive = DriveObjects(place.path, index)
             for partition, hash_hex in drive.all():
-                parts = drive.parts(partition, hash_hex)
-                names = _in_effect(parts.names)
+                names = _in_effect(drive.names(partition, hash_hex))
                 if not names:
                     continue
                 copies = found.get((partition, hash_hex))
@@ -172,13 +168,7 @@ class Disks:
                     copies = found[partition, hash_hex] = Copies(index, int(partition), hash_hex, homes)
                 copies.names[place] = names
                 if reads_bodies and any(name.endswith(".data") for name in names):
-                    address = ObjectAddress(place.device, partition, index, "", hash_hex)
-                    copies.bodies[place] = _judged(
-                        partial(drive.open, partition, hash_hex)
-                        if parts.row
-                        else partial(examine, Fs(), self.cluster.secrets, parts.directory, address),
-                        scheme,
-                    )
+                    copies.bodies[place] = _judged(partial(drive.open, partition, hash_hex), scheme)
         return found.values()
 
     def databases(self, kind: str) -> list[Database]:
@@ -224,7 +214,7 @@ def _in_effect(names: Iterable[str]) -> tuple[str, ...]:
 def _judged(open_replica: Callable[[], StoredObject | Absent], scheme: ErasureScheme | None) -> Body:
     try:
         found = open_replica()
-    except (AuditFailure, DamagedObject, OSError) as error:
+    except (DamagedObject, OSError) as error:
         return Body("", "", 0, "", str(error) or "damaged")
     if isinstance(found, Absent):
         return Body("", "", 0, "", "gone meanwhile")

@@ -23,7 +23,7 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engines import EngineContext, engines_for
-from objstore.storage.files.engine import DiskEngine
+from objstore.storage.packed.engine import PackedEngine
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.resolve import resolve
 from tests.s3.client import Client
@@ -214,7 +214,8 @@ class Drives:
             with tempfile.TemporaryDirectory(dir=self.etc.parent) as scratch:
                 Path(scratch, place.device).mkdir()
                 devices = Devices(Path(scratch), mount_check=False)
-                files = DiskEngine(devices, self.disks.cluster.secrets, SystemClock(), fs=Fs())
+                # Without a partition power, the engine writes only files.
+                files = PackedEngine(devices, self.disks.cluster.secrets, SystemClock(), lambda index: None)
                 files.store(address, body, stored.crc32c, stored.timestamp, stored.headers)
                 below = Path(policy_directory("objects", index), str(partition))
                 folder = below / hash_hex[-3:] / hash_hex

@@ -11,8 +11,6 @@ from collections import defaultdict
 
 import pytest
 
-from tests.support.stored_formats import without_format
-
 SAMPLE_ONE_IN = 8
 
 
@@ -29,7 +27,7 @@ def mark_long_cases(items):
         if hasattr(item, "callspec"):
             tests[item.nodeid.partition("[")[0]].append(item)
     for name, cases in tests.items():
-        ids = [without_format(case.callspec.id) for case in cases]
+        ids = [case.callspec.id for case in cases]
         if marker := cases[0].get_closest_marker("long_except"):
             default = set(marker.args)
             if unknown := default - set(ids):
