@@ -23,10 +23,8 @@ S3_CLASSES = (
 """The classes of S3's general purpose buckets, in the order in which transitions may follow each other."""
 CLASS_NAME = re.compile(rf"(?!{STANDARD_CLASS}\Z)[A-Z][A-Z0-9_-]{{0,63}}")
 """The storage classes that can be mapped to a policy."""
-FILE_ENGINE, PACKED_ENGINE, UNPACKING_ENGINE, MEMORY_ENGINE = "files", "packed", "unpacking", "memory"
-"""The names of the storage engines (storage/engines.py). The unpacking one reads packed objects, but writes files."""
-OFFERED_ENGINES = (PACKED_ENGINE, FILE_ENGINE)
-"""The engines that an operator can choose."""
+PACKED_ENGINE, MEMORY_ENGINE = "packed", "memory"
+"""The names of the storage engines (storage/engines.py). Only tests use the memory engine."""
 PACKED_BYTES_MAX = 1 << 20
 """The largest share of an object that a drive packs: a replica, or the data of its fragments."""
 REPLICATION, ERASURE_CODING = "replication", "erasure_coding"
@@ -92,8 +90,6 @@ class Policy:
     is_deprecated: bool = False
     policy_type: str = REPLICATION
     engine: str = PACKED_ENGINE
-    convert_to: str = ""
-    """The engine to which the policy's objects are being converted, or ""."""
     erasure: ErasureScheme | None = None
     """The scheme if policy_type is erasure_coding, and None otherwise."""
     storage_classes: tuple[str, ...] = ()
@@ -102,21 +98,6 @@ class Policy:
     @property
     def names(self) -> tuple[str, ...]:
         return (self.name, *self.aliases)
-
-    @property
-    def has_packed_objects(self) -> bool:
-        """Whether the policy's drives may hold packed objects."""
-        return self.engine in (PACKED_ENGINE, UNPACKING_ENGINE)
-
-    @property
-    def has_write_batches(self) -> bool:
-        """Whether small writes travel in batches. Writes in Swift's layout cannot share a sync."""
-        return self.engine in (PACKED_ENGINE, MEMORY_ENGINE)
-
-    @property
-    def accepts_entries(self) -> bool:
-        """Whether a bucket may get the native format of versions. During a conversion, other nodes may not serve it."""
-        return self.has_write_batches and not self.convert_to
 
     def directory(self, base: str) -> str:
         """Returns the name of this policy's directory: "objects" gives objects, objects-1, and so on."""

@@ -39,7 +39,3 @@ class TrafficPolicy:
     @property
     def encrypts(self) -> bool:
         return self.mode is TrafficMode.ENCRYPTED
-
-    def requires_proof(self, host: str) -> bool:
-        """Returns whether the other side of a connection with this host must prove the key."""
-        return self.mode.requires_key
