@@ -3,16 +3,16 @@
     python -m benchmarks.object_http [--dir DIR] [--seconds S] [--only NAME] [--connections N] [--repeat R]
 
 CPU-ms is the user plus system time of the server process alone, per operation. Large objects use one connection. Small
-uploads are sent in one piece with their ETag. Large uploads are sent as MIME documents with footers, with CRC32C in
-place of MD5. Container updates go to a stub container server in a separate process. "waits" is the number of voluntary
-context switches of the server.
+uploads are sent in one piece with their ETag. Large uploads are staged with their CRC32C, and then named by a PUT.
+Container updates go to a stub container server in a separate process. "waits" is the number of voluntary context
+switches of the server.
 """
 
 import argparse
 import hashlib
-import json
 import logging
 import os
+import secrets
 import shutil
 import signal
 import socket
@@ -29,11 +29,11 @@ from objstore.http.server.listener import Server
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.runtime.checksum import crc32c, crc_text
 from objstore.runtime.green import spawn
+from objstore.wire import object_put, staging
 from tests.support.identities import OPEN
 
 SMALL_BYTES, TIMEOUT_S = 4096, 5.0
 SMALL, LARGE = os.urandom(SMALL_BYTES), os.urandom(1 << 20) * 64
-BOUNDARY = "b" * 64
 
 
 def cpu_s(pid: int) -> float:
@@ -69,26 +69,12 @@ def serve(listener: socket.socket, app: Callable[[], WSGIApp]) -> int:
     return pid
 
 
-def upload_pieces(body: bytes) -> tuple[bytes, bytes]:
-    """Returns the MIME framing before and after the object's body."""
-    footers = {"Etag": hashlib.md5(body).hexdigest(), "X-Objstore-Body-Crc32c": crc_text(crc32c(body))}
-    document = json.dumps(footers).encode()
-    digest = hashlib.md5(document).hexdigest()
-    before = f"--{BOUNDARY}\r\nX-Document: object body\r\n\r\n".encode()
-    after = (
-        f"\r\n--{BOUNDARY}\r\nX-Document: object metadata\r\nContent-MD5: {digest}\r\n\r\n".encode()
-        + document
-        + f"\r\n--{BOUNDARY}--\r\n".encode()
-    )
-    return before, after
-
-
 class Driver:
     def __init__(self, port: int, rows_port: int) -> None:
         self._port = port
         self._rows_port = rows_port
         self._pool = ConnectionPool(OPEN)
-        self._pieces = upload_pieces(LARGE)
+        self._large_crc, self._large_etag = crc32c(LARGE), hashlib.md5(LARGE).hexdigest()
         self._small_etag = hashlib.md5(SMALL).hexdigest()
         self.count = 0
 
@@ -131,22 +117,25 @@ class Driver:
         ]  # fmt: skip
 
     def put_large(self, name: str) -> None:
-        connection = self._pool.connect("127.0.0.1", self._port, TIMEOUT_S)
-        headers = [
-            *self._change_headers(), ("Content-Type", "application/octet-stream"), ("Transfer-Encoding", "chunked"),
-            ("Expect", "100-continue"), ("X-Backend-Obj-Content-Length", str(len(LARGE))),
-            ("X-Backend-Obj-Metadata-Footer", "yes"), ("X-Backend-Objstore-Crc", "yes"),
-            ("X-Backend-Obj-Multipart-Mime-Boundary", BOUNDARY),
-        ]  # fmt: skip
-        connection.send_request("PUT", self._path(name), headers, timeout_s=TIMEOUT_S)
+        connection, token = self._pool.connect("127.0.0.1", self._port, TIMEOUT_S), secrets.token_hex(32)
+        headers = [*self._change_headers(), *object_put.Framing(token, len(LARGE)).headers()]
+        connection.send_request(staging.METHOD, self._path(name), headers, timeout_s=TIMEOUT_S)
         assert connection.read_head(TIMEOUT_S).status == 100
-        before, after = self._pieces
-        end = b"\r\n0\r\n\r\n"
+        before = object_put.mime_preamble(token)
+        after = object_put.mime_epilogue(token, {object_put.CRC_FOOTER: crc_text(self._large_crc)})
         connection.send(chunk_head(len(before)) + before + b"\r\n" + chunk_head(len(LARGE)), TIMEOUT_S)
         connection.send(LARGE, TIMEOUT_S)
-        connection.send(b"\r\n" + chunk_head(len(after)) + after + end, TIMEOUT_S)
+        connection.send(b"\r\n" + _last_chunk(after), TIMEOUT_S)
+        assert connection.read_head(TIMEOUT_S).status == 100
+        headers = [
+            *self._change_headers(), ("Content-Type", "application/octet-stream"), ("Etag", self._large_etag),
+            (staging.STAGED_TITLE, staging.StagedBody(token, len(LARGE), self._large_crc).value),
+            ("Content-Length", "0"),
+        ]  # fmt: skip
+        self._change("PUT", name, headers, b"", 201)
+        connection.send(_last_chunk(object_put.commit_document(token)), TIMEOUT_S)
         connection.mark_request_whole()
-        assert connection.read_head(TIMEOUT_S).status == 201
+        assert connection.read_head(TIMEOUT_S).status == 204
         connection.read_all(1 << 16, TIMEOUT_S)
         connection.release()
 
@@ -156,6 +145,10 @@ class Driver:
 
     def _path(self, name: str) -> str:
         return f"/sda/{hash(name) % 64}/AUTH_test/c/{name}"
+
+
+def _last_chunk(data: bytes) -> bytes:
+    return chunk_head(len(data)) + data + b"\r\n0\r\n\r\n"
 
 
 def _now() -> str:

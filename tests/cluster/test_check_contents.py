@@ -70,6 +70,7 @@ def checked(tmp_path_factory):
             else:
                 bucket.put(**{"server_side_encryption": "AES256"} if "encrypted" in name else {})
         assert len(drives.databases("undecided")) == REPLICAS
+        cluster.stop()  # A server would compare a changed setting with its second copy, which reveals the damage.
         for name, (_, count, _, statements) in CASES.items():
             found.before[name] = state_of(drives, name)
             for statement in statements:
@@ -77,7 +78,8 @@ def checked(tmp_path_factory):
         drives.sql("undecided", QUOTA.format(910000), count=1)
         drives.sql("undecided", QUOTA.format(920000), count=2)
         for name in ("setting", "undecided"):
-            drives.lose_second_copies(name)  # They would reveal the changed setting.
+            drives.lose_second_copies(name)
+        cluster.start("--no-daemons")
         found.quick, found.read = check_store(etc, read_share=0), check_store(etc)
         found.repair, found.after = check_store(etc, repairs=True), check_store(etc)
         found.now = {name: state_of(drives, name) for name in (*CASES, "undecided")}

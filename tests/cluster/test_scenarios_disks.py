@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.ring.identity import read_labels
+from objstore.ring.identity.drive_label import read_labels
 from tests.soak.faults import empty, flip
 from tests.support.healing import OneDirectory, Scene, prepared, started
 from tests.support.mounts import Mount

@@ -5,13 +5,12 @@ test_replicate_lies.py); here real processes receive them.
 """
 
 import json
+from contextlib import closing
 
 import pytest
 
 from objstore.cluster.local.servers import read_servers
-from objstore.core import pickles
-from tests.support.cluster import objstore
-from tests.support.healing import started
+from tests.support.healing import OneDirectory, Scene, prepared
 from tests.support.liar import Liar
 
 pytestmark = pytest.mark.cluster
@@ -48,8 +47,10 @@ LIES = {
     "nothing is here": lambda method: says("404 Not Found"),
     "a disk is away": lambda method: says("507 Insufficient Storage"),
     "code in a pickle": lambda method: says("200 OK", EVIL),
-    "digests that are none": lambda method: says("200 OK", pickles.dumps({"../": "x", "abc": "zz", "zzz": "0" * 32})),
-    "wrong digests": lambda method: says("200 OK", pickles.dumps({f"{n:03x}": "f" * 32 for n in range(4096)})),
+    "digests that are none": lambda method: says(
+        "200 OK", json.dumps({"../": "x", "abc": "zz", "zzz": "0" * 32}).encode()
+    ),
+    "wrong digests": lambda method: says("200 OK", json.dumps({f"{n:03x}": "f" * 32 for n in range(4096)}).encode()),
     "more than anybody wants": lambda method: says("200 OK", b"x" * (8 << 20)),
     "a container of somebody else": lambda method: says("200 OK", OTHERS_ROWS),
     "a conversation that is none": lambda method: ssync(b":MISSING_CHECK: START", b"../../etc/passwd d", b"x" * 2000),
@@ -61,12 +62,11 @@ LIES = {
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory):
-    with started(
-        tmp_path_factory.mktemp("liars") / "c", ("object", "object-replicator", "sync_method", "ssync")
-    ) as scene:
-        # Only an exempt host can lie without the cluster key.
-        assert objstore("traffic", scene.site.cluster.directory.root, "--exempt", "127.0.0.1")[0] == 0
-        yield scene
+    cluster = prepared(tmp_path_factory.mktemp("liars") / "c")
+    cluster.configure("object-replicator", "sync_method", "ssync", kind="object")
+    cluster.configure_cluster("objstore", "cluster_traffic", "open")  # The liar does not have the cluster key.
+    with closing(cluster.start("--no-daemons")):
+        yield Scene(OneDirectory(cluster))
 
 
 @pytest.mark.long

@@ -22,10 +22,8 @@ SEEDS = "3,23,63,93,130,172,185,207,208,221,278,813"
 MORE_SEEDS = [f"{first}..{first + 19}" for first in range(1, 201, 20)]
 PROCESS_SEEDS = (14,)
 FOUND_BY = {
-    "slow write dropped": ("slow versions one-way", "55,83,105"),
-    "restored version keeps its age": ("restore trash", "1..20"),
-    "deletion before versioning lost": ("versions pair", "74,60,130"),
-    "tagged null version stays": ("tags trash pair", "98,74,65"),
+    "restore forgets its source": ("restore trash", "1..20"),
+    "null deletion lost": ("versions pair", "1..20"),
     "restored replica stays a replica": ("restore two-way", "4..20"),
 }
 """For each mutation, the features and the seeds with which the generator finds it."""
@@ -95,7 +93,7 @@ def test_the_programs_that_have_found_faults_pass():
 
 @pytest.mark.long
 @pytest.mark.parametrize("mutation", FOUND_BY)
-def test_the_generator_finds_a_fault_again_when_its_fix_is_reverted(mutation):
+def test_the_generator_finds_the_fault_of_a_mutation(mutation):
     features, seeds = FOUND_BY[mutation]
     options = "--only", *features.split(), "--shrink", 0
     code, output = run("--mutation", mutation, "--seeds", seeds, "--failures", 1, *options)
