@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.preflight import DRIVES_S
-from objstore.cluster.local.identity import drive_guard, drive_paths
+from objstore.cluster.local.identity import drive_paths, inspecting_guards
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, scan_server, scan_servers
 from objstore.cluster.state import members
 from objstore.cluster.state.members import Members
@@ -171,7 +171,7 @@ def _is_usable(drive: MachineDrive) -> bool:
         checks_mount = any(server.settings.mount_check for server in drive.servers)
         if is_mounted(drive.path) if checks_mount else presence.is_usable_dir(drive.path):
             os.listdir(drive.path)
-            guards = (drive_guard(each, load_cluster(each.swift_dir), is_for_upgrade=True) for each in drive.servers)
+            guards = inspecting_guards(drive.servers, accepts_old=True)
             return not any(guard.problem(drive.path.name) for guard in guards)
     return False
 

@@ -276,7 +276,7 @@ def _new_writer(directory: ClusterDirectory, nodes: Sequence[NodePlaces]) -> tup
 def _drives_of(nodes: Sequence[NodePlaces]) -> Iterator[tuple[str, Path, Callable[[], bool]]]:
     """Yields each drive with the name of its node, and a function that returns whether its servers may use it."""
     for node in nodes:
-        guards = inspecting_guards(node.servers)
+        guards = inspecting_guards(node.servers, accepts_old=True)  # The upgrade copies its first change to them.
         mount_check = any(server.settings.mount_check for server in node.servers)
         for path in node.paths:
             yield node.name, path, partial(_is_usable, path, mount_check, guards)

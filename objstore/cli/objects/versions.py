@@ -38,7 +38,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 def _versions(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     where: RemoteLocation = arguments.place
     if arguments.restore is not None:
-        # While versioning is suspended, Swift's format cannot add a version, and the old one itself becomes current.
+        # While versioning is suspended, no version is added, and the old one itself becomes current.
         is_enabled = is_true((account.head(f"/{where.container}") or {}).get("x-versions-enabled"))
         query = {"version-id": arguments.restore} | ({RESTORE: ""} if is_enabled else {})
         if MADE_PRIVATE in account.put(where.path, query=query).headers:

@@ -95,7 +95,7 @@ def _parser() -> argparse.ArgumentParser:
         "--version-id",
         type=timestamp_argument,
         metavar="ID",
-        help="look up this version of the object, in a bucket with the native format of versions",
+        help="look up this version of the object",
     )
     parser.add_argument("--head", action="store_true", help="send a HEAD request to each server and print its response")
     parser.add_argument("--json", action="store_true", help="print JSON")

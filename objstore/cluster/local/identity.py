@@ -35,12 +35,10 @@ def places_of(server: ServerFile) -> LivePlaces:
     return LivePlaces(server.swift_dir, server.role.removesuffix("-server"), server.address)
 
 
-def drive_guard(
-    server: ServerFile, cluster: Cluster, fs: Fs | None = None, *, is_for_upgrade: bool = False
-) -> DriveGuard:
+def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None, *, accepts_old: bool = False) -> DriveGuard:
     """Returns the guard of a storage server's drives. It writes labels through `fs`, and only reads if `fs` is None.
 
-    is_for_upgrade: It accepts a drive that has yet to be converted.
+    accepts_old: It accepts a drive that has yet to be converted.
     """
     return DriveGuard(
         server.devices,
@@ -50,7 +48,7 @@ def drive_guard(
         stripped_file=stripped_file,
         fs=fs,
         other_node=partial(_other_node, server),
-        old_copy=partial(_old_copy, server, cluster, is_for_upgrade),
+        old_copy=partial(_old_copy, server, cluster, accepts_old),
     )
 
 
@@ -61,14 +59,14 @@ def sync_states(server: ServerFile, cluster: Cluster, cache: Path) -> list[SyncS
     return [SyncStateStore(server.devices, cache, each, SystemClock()) for each in datadirs.get(server.role, ())]
 
 
-def _old_copy(server: ServerFile, cluster: Cluster, is_for_upgrade: bool, drive: Path) -> str:
+def _old_copy(server: ServerFile, cluster: Cluster, accepts_old: bool, drive: Path) -> str:
     """Raises OSError."""
     if _has_missed_upgrade(server, drive, cluster):
         return (
             f"the drive at {drive} is not used and is left unchanged, because it has missed the upgrade and could "
             "bring back versions in their old form"
         )
-    if not is_for_upgrade and format_mark.is_old(drive):
+    if not accepts_old and format_mark.is_old(drive):
         return (
             f"the drive at {drive} is not used, because it has not been converted from the format of Swift or of an "
             "earlier release; run: objstore upgrade"
@@ -115,12 +113,12 @@ def drive_paths(server: ServerFile) -> list[Path]:
     return sorted(path for path in server.devices.glob("*") if presence.is_usable_dir(path))
 
 
-def inspecting_guards(servers: Iterable[ServerFile]) -> list[DriveGuard]:
+def inspecting_guards(servers: Iterable[ServerFile], *, accepts_old: bool = False) -> list[DriveGuard]:
     """Returns read-only guards, for status and doctor. A server whose swift.conf cannot be read is skipped."""
     guards = []
     for server in servers:
         with suppress(ConfigError):  # The checks of the configuration report this.
-            guards.append(drive_guard(server, load_cluster(server.swift_dir)))
+            guards.append(drive_guard(server, load_cluster(server.swift_dir), accepts_old=accepts_old))
     return guards
 
 

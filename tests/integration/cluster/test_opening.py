@@ -9,7 +9,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation.opening import commit_opening, finish_opening, plan_opening
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import scan_servers
-from objstore.cluster.local.traffic_settings import TrafficSettings, write_settings
+from objstore.cluster.local.traffic_settings import write_mode
 from objstore.cluster.rebalance.changes import AddDrives, DrainNode, NewDrive
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.device_changes import ChangeRefused
@@ -158,7 +158,7 @@ def test_a_backup_from_before_the_opening_recognizes_the_newer_copies_on_its_dri
 
 def test_servers_that_admit_callers_without_the_key_stay_on_loopback(tmp_path):
     directory = single(tmp_path, nodes=1, replicas=1)
-    write_settings(directory.etc, TrafficSettings(TrafficMode.OPTIONAL), Fs())
+    write_mode(directory.etc, TrafficMode.OPTIONAL, Fs())
     with pytest.raises(ChangeRefused, match="must not leave loopback"):
         opened(directory)
     assert {server.address[0] for server in scan_servers(directory)} == {"127.0.0.1"}

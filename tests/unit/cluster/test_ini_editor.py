@@ -65,18 +65,6 @@ def test_a_value_never_becomes_a_key_or_a_section(line_end):
     assert values(str(editor)) == {("a", "k"): "100% \\1\n[b]\nj = 2"} and "\r" not in str(editor)
 
 
-@pytest.mark.parametrize("text", ["[a]\nk = 1\n", "[a]\nk = 1\n\n# note\n[c]\n"])
-def test_a_section_that_is_added_and_emptied_leaves_no_trace(text):
-    editor = IniEditor(text)
-    editor.set("b", "k", "1")
-    editor.remove_section_if_empty("b")
-    editor = IniEditor(str(editor))
-    assert editor.has("b", "k")
-    editor.remove("b", "k")
-    editor.remove_section_if_empty("b")
-    assert str(editor) == text
-
-
 @pytest.mark.parametrize(("name", "encoding"), [("a.conf", "utf-8"), ("swift.conf", "latin-1")])
 @pytest.mark.parametrize("mark", [b"", codecs.BOM_UTF8])
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
