@@ -178,7 +178,7 @@ class PartCleanup:
     ) -> Iterator[PossibleOwner]:
         """Yields every name that may need the parts. An object is stored as a version before it leaves its key."""
         if info.has_versions:
-            yield from KeyEntries(self.store, key).multipart_names(uploaded.etag, uploaded.at)
+            yield from KeyEntries(self.store, key).multipart_names(uploaded.etag)
             return
         yield PossibleOwner(key)
         if (location := location_of(info)) is not None and (archive := container_named(location[0])) is not None:

@@ -9,9 +9,9 @@ from tests.support.storage_nodes import StorageNodes
 
 
 @pytest.fixture(scope="module")
-def nodes(tmp_path_factory, stored_format):
+def nodes(tmp_path_factory):
     """Storage servers for a whole module. A test that stops or damages some makes its own."""
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=stored_format) as running:
+    with StorageNodes(tmp_path_factory.mktemp("nodes")) as running:
         yield running
 
 
