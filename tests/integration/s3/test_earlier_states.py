@@ -8,6 +8,7 @@ from urllib.parse import quote, unquote
 import pytest
 
 from objstore.object_layer import page_reads
+from objstore.object_layer.entries import history
 from tests.support.both_apis import Site
 from tests.support.object_lock import versioning
 from tests.support.s3_uploads import Upload
@@ -47,6 +48,8 @@ def body_at(s3, bucket, key, at):
 
 @pytest.fixture
 def small_reads(monkeypatch):
+    for name, value in (("_FEW_ROWS", 2), ("_MANY_ROWS", 5)):
+        monkeypatch.setattr(history, name, value)
     for name, value in (("_PAGE_COST", 10), ("_READ_COST", 0)):
         monkeypatch.setattr(page_reads, name, value)
 

@@ -7,6 +7,7 @@ import pytest
 
 from objstore.db.container.broker import ContainerBroker
 from objstore.object_layer import page_reads
+from objstore.object_layer.entries import history
 from objstore.object_layer.snapshots import reads
 from tests.support.both_apis import Site
 from tests.support.database_replicas import Replicas
@@ -32,6 +33,8 @@ def small_pages(monkeypatch):
     for module, name, value in (
         (page_reads, "_PAGE_COST", 150),
         (page_reads, "_READ_COST", 10),
+        (history, "_FEW_ROWS", 5),
+        (history, "_MANY_ROWS", 40),
         (reads, "_PAGE_ROWS", 40),
         (reads, "_FOLDER_PAGE_ROWS", 5),
     ):

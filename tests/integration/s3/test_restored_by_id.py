@@ -129,6 +129,15 @@ def test_it_outlasts_an_expiry_time_that_came_with_it(world):
     assert key.bodies_after(6)[0] == b"good" and key.changes("now", "trash") == [b"good"]
 
 
+def test_earlier_states_find_it_in_a_long_history(world, monkeypatch):
+    monkeypatch.setattr("objstore.object_layer.entries.history._FEW_ROWS", 2)
+    key = Key(world)
+    for _ in range(3):
+        world.put(key.bucket, "k")
+    key.make_current(key.good)
+    assert (body_at(world.s3, key.bucket, "k", "now"), key.changes("now")) == (b"good", [])
+
+
 def test_each_of_several_such_restores_has_its_period(world):
     key, times = Key(world), []
     for version in (key.good, key.bad, key.good):
