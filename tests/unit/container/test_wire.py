@@ -17,6 +17,7 @@ from tests.support.wsgi import call
 BETTER = {
     "direct-container.row-put-missing-headers#1": 400,
     "direct-container.row-put-bad-size#1": 400,
+    "direct-container.row-put-autocreate#1": 404,  # Only a system account gets containers by their rows.
 }
 C1 = "/sdb2/87/AUTH_wire/c1"
 TREE = ("d0/f0", "d0/f2", "d0/f4", "d0/f6", "d1/f1", "d1/f3", "d1/f5")

@@ -100,9 +100,8 @@ def stored_records(broker):
         lambda broker: broker.database.write(lambda connection: None),
         lambda broker: broker.create("AUTH_v", "c", NOW, NOW, 0),
         lambda broker: broker.database.locked(lambda: None),
-        lambda broker: broker.info(),
     ],
-    ids=["row", "write", "create", "replace", "read of what waits"],
+    ids=["row", "write", "create", "replace"],
 )
 def test_a_disk_that_takes_nothing_is_told_from_a_mistake_of_ours(tmp_path, code, change):
     """The server answers 507, and callers leave the device alone."""
@@ -114,6 +113,16 @@ def test_a_disk_that_takes_nothing_is_told_from_a_mistake_of_ours(tmp_path, code
         change(broker)
     fs.code = 0
     assert names(broker) == ["o"]
+
+
+def test_merged_rows_that_cannot_be_removed_from_the_journal_fail_no_read(tmp_path):
+    fs = FailingFs(time.sleep)
+    broker = make_container(tmp_path, databases=container_databases(fs))
+    broker.add(row("o"))
+    fs.code = errno.EIO
+    assert broker.info().object_count == 1 and pending_size(broker)
+    fs.code = 0
+    assert names(broker) == ["o"] and not pending_size(broker)
 
 
 def test_a_database_that_may_only_be_read_takes_nothing(tmp_path):
@@ -195,7 +204,9 @@ def test_every_writer_of_a_failed_group_hears_of_it(tmp_path):
     for task in tasks:
         with pytest.raises(InsufficientStorage, match="Input/output"):
             task.join()
-    assert pending_size(broker) == 0
+    healthy = make_container(tmp_path, create=False)
+    healthy.add(row("later"))
+    assert "later" in names(healthy) and not healthy.database.loss()
 
 
 def test_many_pending_rows_are_merged_by_their_writer(tmp_path):

@@ -110,19 +110,18 @@ class SlowClock(SimClock):
 
 
 @pytest.mark.parametrize(
-    ("headers", "clock", "expected"),
+    ("clock", "expected"),
     [
-        pytest.param([(CHANGE_TOKEN, "")], SimClock(), [3, 6, 12, 9], id="a quick server of ours"),
-        pytest.param([(CHANGE_TOKEN, "")], SlowClock(), [3] * 10, id="a slow one"),
-        pytest.param([(CHANGE_TOKEN, "")], SlowClock(quick_looks=4), [3, 6, 12, 6, 3], id="one that has become slow"),
-        pytest.param([], SimClock(), [3] * 10, id="somebody else's"),
+        pytest.param(SimClock(), [3, 6, 12, 9], id="a quick server"),
+        pytest.param(SlowClock(), [3] * 10, id="a slow one"),
+        pytest.param(SlowClock(quick_looks=4), [3, 6, 12, 6, 3], id="one that has become slow"),
     ],
 )
-def test_a_quick_server_of_ours_gets_more_rows_at_once(tmp_path, headers, clock, expected):
+def test_a_quick_server_gets_more_rows_at_once(tmp_path, clock, expected):
     broker = make_container(tmp_path, policy_index=2)
     broker.add_many([row(f"o{number:02}", policy=2) for number in range(40)])
     answers = [(200, EMPTY), (400, b""), (202, b"")]
-    _, _, asked = sent(broker, *answers, headers=headers, clock=clock, per_diff=3, max_diffs=10, growth_max=4)
+    _, _, asked = sent(broker, *answers, clock=clock, per_diff=3, max_diffs=10, growth_max=4)
     assert [len(each.call[1]) for each in asked[2:]] == expected
 
 

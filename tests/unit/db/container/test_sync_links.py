@@ -80,8 +80,9 @@ def test_link_follows_a_container_that_has_sharded(tmp_path):
 
 def test_container_without_links_makes_no_directory(tmp_path):
     broker = make_container(tmp_path)
+    before = set(os.listdir(tmp_path / "sda1"))
     broker.update_sync_link()
-    assert os.listdir(tmp_path / "sda1") == ["containers"]
+    assert set(os.listdir(tmp_path / "sda1")) == before
 
 
 def test_linked_names_the_synced_containers_and_skips_what_is_no_link(tmp_path):

@@ -22,7 +22,7 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.disk.sql import Connection
 from tests.support.damage import damage, emptied, zeroed
-from tests.support.databases import LOGGER, make_account, make_container, row, time_of
+from tests.support.databases import LOGGER, make_account, make_container, row, time_of, without_checksums
 
 
 def audited(broker, tmp_path, scope=EVERYTHING):
@@ -102,7 +102,8 @@ def renamed(page):
 @pytest.mark.parametrize("change", [emptied, renamed])
 @pytest.mark.parametrize("make", [full_container, full_account])
 def test_a_damaged_index_is_made_anew(tmp_path, make, change):
-    broker = make(tmp_path)
+    with without_checksums():
+        broker = make(tmp_path)
     names, info = listed(broker), broker.info()
     index = "ix_object_deleted_name" if make is full_container else "ix_container_deleted_name"
     spoil(broker, index, change)
@@ -112,7 +113,8 @@ def test_a_damaged_index_is_made_anew(tmp_path, make, change):
 
 
 def test_a_row_that_came_while_the_index_was_damaged_replaces_the_older_one(tmp_path):
-    broker = full_container(tmp_path)
+    with without_checksums():
+        broker = full_container(tmp_path)
     names = listed(broker)
     spoil(broker, "ix_object_deleted_name", renamed)
     broker.add_many([row("o0001", 9, policy=1, size=8), row("o0003", 9, policy=1, deleted=1)])

@@ -4,7 +4,7 @@ import pytest
 
 from objstore.db.maintenance.check import names_in, received_file_problem
 from tests.support.damage import damage, emptied
-from tests.support.databases import SECRETS, VECTORS, make_container, row
+from tests.support.databases import SECRETS, VECTORS, make_container, row, without_checksums
 
 
 def test_database_of_the_reference(tmp_path):
@@ -21,7 +21,8 @@ def test_a_file_that_is_no_database_has_no_names(tmp_path):
 
 
 def test_file_of_a_peer_whose_index_is_damaged_is_refused(tmp_path):
-    broker = make_container(tmp_path)
+    with without_checksums():
+        broker = make_container(tmp_path)
     broker.add_many([row("a"), row("b")])
     broker.database.flush()
     location = broker.database.location

@@ -173,7 +173,9 @@ def test_a_second_request_for_a_received_file_cannot_take_it_from_the_first(app,
     arrive(tmp_path)
     assign, names = inbound.assign_new_id, []
     monkeypatch.setattr(
-        inbound, "assign_new_id", lambda *given: names.extend(os.listdir(tmp_path / "sdb2" / "tmp")) or assign(*given)
+        inbound,
+        "assign_new_id",
+        lambda *given, **more: names.extend(os.listdir(tmp_path / "sdb2" / "tmp")) or assign(*given, **more),
     )
     assert rpc(app, "complete_rsync", "sender-id", path=f"/sdb2/7/{HASH}").status == 204
     assert names and "sender-id" not in names
