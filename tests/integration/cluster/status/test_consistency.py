@@ -10,7 +10,7 @@ from objstore.cluster.status import consistency
     ("chosen", "by_policy", "what", "expected"),
     [
         ("strong", {"gold": "strong"}, "full", ["strong: "]),
-        ("available", {"gold": "available"}, SERVERS, "ring", ["available: "]),
+        ("available", {"gold": "available"}, "ring", ["available: "]),
         ("strong", {"gold": "available"}, "full", ["strong: ", "policy gold are available"]),
         ("available", {"gold": "strong"}, "full", ["available: ", "gold are strong"]),
         ("strong", {}, "ring", ["strong: ", "the same rings"]),
