@@ -7,7 +7,7 @@ import sys
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.support import idle_clock, ports, records, small_shards, stored_formats, tiers
+from tests.support import idle_clock, ports, records, small_shards, tiers
 from tests.support.packages import programs
 
 idle_clock.install()
@@ -51,7 +51,6 @@ def pytest_addoption(parser, pluginmanager):
     parser.addoption("--erasure", default="", metavar="K+M", help="erasure-code the policies of the API suites")
     pluginmanager.register(records)
     pluginmanager.register(small_shards)
-    pluginmanager.register(stored_formats)
 
 
 def pytest_configure(config):

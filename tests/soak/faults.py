@@ -65,11 +65,8 @@ class Faults:
         self._destroys_every_s = destroys_every_s
         self._log = Log(say)
         self._mild: list[Fault] = Processes(target, target.nodes, self._random, self._log).kinds
-        self._mild += [self._byte_flipped, self._byte_flipped]
-        self._destructive = [self._disk_emptied, self._database_lost]
-        if target.disks().cluster.policies.default.has_packed_objects:
-            self._mild += [self._logs_sealed, self._index_lost]
-            self._destructive += [self._records_lost]
+        self._mild += [self._byte_flipped, self._byte_flipped, self._logs_sealed, self._index_lost]
+        self._destructive = [self._disk_emptied, self._database_lost, self._records_lost]
         if splitting is not None:
             self._mild += Links(splitting, target.nodes, self._random, self._log).kinds
         self._changes = changes
