@@ -4,14 +4,15 @@ from tests.support.object_lock import versioning
 
 
 class VersionedBucket:
-    def __init__(self, s3, name=None):
+    def __init__(self, s3, name=None, account="AUTH_a"):
         self.s3, self.name = s3, name or s3.bucket()
+        self.account = account
 
     def __call__(self, method, key=None, query="", headers=(), body=b""):
         return self.s3.request(method, f"/{self.name}/{key}" if key else f"/{self.name}", query, headers, body)
 
     def swift(self, method, key=None, query="", headers=(), body=b""):
-        path = f"/v1/AUTH_a/{self.name}" + (f"/{key}" if key else "")
+        path = f"/v1/{self.account}/{self.name}" + (f"/{key}" if key else "")
         return self.s3.swift.request(method, path, headers, body, query)
 
     def set_versioning(self, status="Enabled"):

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from objstore.core.entries import HAS_LINKS, SHARES_BODIES
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, quoted, text_of, wsgi_of
-from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
+from objstore.core.object_lock import VERSIONS_LOCKED
 from objstore.core.row_etag import joined
 from objstore.core.snapshots import ABSENT, CATALOG_NAME, BucketSnapshot, KeyPins, SnapshotCatalog, plain_state
 from objstore.core.timestamp import Timestamp
@@ -166,6 +166,9 @@ class LinkWriter:
     def remove(self, key, at):
         assert is_gone(self.store.delete(version_of(self.path(key), at)))
 
+    def allow_locks(self):
+        assert self.store.set_sysmeta(hidden_of(self.bucket), {VERSIONS_LOCKED: "true"})
+
     def add_snapshots(self, catalog, pins):
         """Stores a catalog, and the KeyPins of each key."""
         name = record_of(self.bucket)._replace(obj=CATALOG_NAME)
@@ -180,8 +183,6 @@ class LinkWriter:
     def finish(self, sysmeta=()):
         """`sysmeta` has further settings of the bucket."""
         sysmeta = {HAS_LINKS: quoted(hidden_of(self.bucket).container), "versions-enabled": "True", **dict(sysmeta)}
-        if BUCKET_LOCK in sysmeta:
-            assert self.store.set_sysmeta(hidden_of(self.bucket), {VERSIONS_LOCKED: "true"})
         assert self.store.set_sysmeta(self.bucket, sysmeta)
 
     def _add(self, key, at, content, headers):
@@ -214,14 +215,14 @@ class LinkedBucket(VersionedBucket):
     No server reads links, so the bucket remembers what it has stored. expected() is what observed() must return.
     """
 
-    def __init__(self, s3, name=None):
-        super().__init__(s3, name)
+    def __init__(self, s3, name=None, account="AUTH_a"):
+        super().__init__(s3, name, account)
         self.links, self.is_suspended = None, False
         self._history, self._current, self._plain = defaultdict(list), {}, set()
         self._snapshots = {}
 
     def with_links(self):
-        self.links = LinkWriter(self.s3.swift.app, "AUTH_a", self.name)
+        self.links = LinkWriter(self.s3.swift.app, self.account, self.name)
         for key, *_ in self.objects():
             self._note_plain(wsgi_of(key))
         return self
@@ -299,7 +300,7 @@ class LinkedBucket(VersionedBucket):
             for each in history:
                 is_latest = "" if key.startswith("hidden") else str(each is history[0]).lower()
                 etag = each.seen and each.seen[1].get("etag")
-                versions.append((name, each.id, is_latest, etag, f"{each.written.isoformat[:23]}Z"))
+                versions.append((name, each.id, is_latest, etag, f"{each.written.isoformat[:19]}.000Z"))
                 shown[name, each.id] = _response(each, 405)
             shown[name, None] = (404, {}, b"") if current is None else _response(current, 404)
             if current is not None and current.seen:
@@ -364,7 +365,7 @@ class LinkedBucket(VersionedBucket):
         """Returns the reason for each kept key, and adds to `progress`."""
         self.leave().progress = []
         app = (through or self.s3.swift).app
-        kept = convert_versions(app, "AUTH_a", self.name, lambda *counts: self.progress.append(counts))
+        kept = convert_versions(app, self.account, self.name, lambda *counts: self.progress.append(counts))
         return {each.key: each.reason for each in kept}
 
     def versions(self, query=""):
@@ -383,11 +384,13 @@ class LinkedBucket(VersionedBucket):
 
     def old_path(self, key, version_id):
         inverted = version_id.translate(str.maketrans("0123456789", "9876543210"))
-        return f"AUTH_a/\0versions\0{self.name}/\0{key}\0{inverted}"
+        return f"{self.account}/\0versions\0{self.name}/\0{key}\0{inverted}"
 
     def old_names(self):
         """Returns the names in the hidden container, or None if that does not exist."""
-        reply = self.s3.swift.request("GET", f"/v1/AUTH_a/\0versions\0{self.name}", INTERNAL, b"", "format=json")
+        reply = self.s3.swift.request(
+            "GET", f"/v1/{self.account}/\0versions\0{self.name}", INTERNAL, b"", "format=json"
+        )
         return None if reply.status == 404 else [row["name"] for row in json.loads(reply.body)]
 
     def is_upgraded(self):

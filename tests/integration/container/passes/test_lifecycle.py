@@ -37,10 +37,9 @@ long = pytest.mark.long
 STATES = [None, pytest.param("Enabled", marks=long), pytest.param("Suspended", marks=long)]
 
 
-@pytest.fixture(scope="module", params=["strong", "entries", pytest.param("available", marks=long)])
+@pytest.fixture(scope="module", params=["strong", pytest.param("available", marks=long)])
 def nodes(request, tmp_path_factory):
-    options = {"stored_format": 5} if request.param == "entries" else {"consistency": request.param, "stored_format": 4}
-    with StorageNodes(tmp_path_factory.mktemp("lifecycle"), **options) as running:
+    with StorageNodes(tmp_path_factory.mktemp("lifecycle"), consistency=request.param) as running:
         yield running
 
 
@@ -48,10 +47,6 @@ def nodes(request, tmp_path_factory):
 def world(nodes):
     yield LifecycleWorld(nodes)
     nodes.refuses = lambda kind, node, environ: False
-
-
-def has_entries(world):
-    return world.nodes.stored_format >= 5 and world.nodes.proxy_settings["consistency"] == "strong"
 
 
 def object_requests(world):
@@ -235,13 +230,10 @@ def test_a_symlink_expires_without_its_target(world):
 
 
 @long
-def test_an_encrypted_object_becomes_a_version_only_with_the_keys(nodes, world):
+def test_an_encrypted_object_becomes_a_version_without_the_keys(nodes, world):
     bucket, client = world.bucket(rule(expire(1))), FilteredClient(nodes.proxy(), inside=encrypting)
     assert client.put(f"{ACCOUNT}/{bucket}/k", body=b"secret").status == 201
     world.set_versioning(bucket, "Enabled")
-    if not has_entries(world):  # A null entry is not copied, so its expiry needs no keys.
-        assert world.run(bucket, days=2)[FAILURES] == 1 and world.keys(bucket) == ["k"]
-        world = LifecycleWorld(nodes, inside=encrypting)
     assert world.run(bucket, days=2)["expired"] == 1
     _, kept = json.loads(client.get(f"{ACCOUNT}/{bucket}", query="versions&format=json").body)
     assert client.get(f"{ACCOUNT}/{bucket}/k", query=f"version-id={kept['version_id']}").body == b"secret"
@@ -351,12 +343,11 @@ def test_an_upload_that_began_before_the_removal_and_ends_after_it_is_kept(world
     assert world.s3("GET", bucket, "k").body == piece * 2
 
 
-@pytest.mark.parametrize("versioning", [pytest.param(None, marks=long), "Enabled"])
-def test_an_overwrite_that_needed_a_handoff_for_its_quorum_is_kept(tmp_path, monkeypatch, versioning):
-    with StorageNodes(tmp_path, consistency="available", stored_format=4) as nodes:
-        nodes.unknown_methods = {"WRITES"}  # The writes of a batch cannot be refused one by one.
+def test_an_overwrite_that_needed_a_handoff_for_its_quorum_is_kept(tmp_path, monkeypatch):
+    with StorageNodes(tmp_path, consistency="available") as nodes:
+        nodes.decline_write_channels()  # The writes of a batch cannot be refused one by one.
         world = LifecycleWorld(nodes)
-        bucket = world.bucket(rule(expire(1)), versioning=versioning)
+        bucket = world.bucket(rule(expire(1)))
         world.put(bucket, "k", b"old")
         writes = [seen for seen in object_requests(world) if seen[2] == "PUT" and seen[3].endswith(f"/{bucket}/k")]
         two_primaries = set(sorted({seen[1] for seen in writes})[:2])
@@ -491,7 +482,7 @@ def test_a_daemon_that_is_killed_before_any_of_its_writes_loses_nothing_and_fini
         for _ in range(2):
             world.run(bucket, days=20)
         assert world.versions(bucket) == []
-    assert survived == (1 if has_entries(world) else {None: 1, "Enabled": 3, "Suspended": 2}[versioning])
+    assert survived == 1
 
 
 @long

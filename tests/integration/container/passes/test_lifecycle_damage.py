@@ -15,8 +15,8 @@ LARGE = "<ObjectSizeGreaterThan>100</ObjectSizeGreaterThan>"
 
 
 @pytest.fixture(scope="module")
-def nodes(tmp_path_factory, stored_format):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=stored_format, classes=CLASSES) as running:
+def nodes(tmp_path_factory):
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), classes=CLASSES) as running:
         yield running
 
 
@@ -25,34 +25,28 @@ def world(nodes):
     return ClassWorld(nodes)
 
 
-def path_of(world, bucket, version_id=None):
+def path_of(bucket, version_id=None):
     """Returns the stored path of the key `k`, or of one of its versions."""
     if version_id is None:
         return f"AUTH_a/{bucket}/k"
-    name = entry_name("k", Timestamp.parse(version_id))
-    return f"AUTH_a/{bucket}/{name}" if world.nodes.has_native_format else f"AUTH_a/\0versions\0{bucket}/\0{name}"
+    return f"AUTH_a/{bucket}/{entry_name('k', Timestamp.parse(version_id))}"
 
 
 def delete(world, bucket):
     return world.s3("DELETE", bucket, "k").headers["x-amz-version-id"]
 
 
-@pytest.mark.both_formats
 @pytest.mark.parametrize("is_null", [False, True], ids=["version", "null"])
 def test_a_key_stays_deleted_if_the_listing_lacks_the_version_below_its_marker(world, is_null):
     bucket = world.bucket(rule(LONE_MARKERS), versioning=None if is_null else "Enabled")
     version_id = world.put(bucket, "k")
     world.set_versioning(bucket, "Enabled")
     delete(world, bucket)
-    if is_null and not world.nodes.has_native_format:
-        damage_database(world.nodes, f"AUTH_a/\0versions\0{bucket}", "DELETE FROM object WHERE size > 0")
-    else:
-        damage_row(world.nodes, path_of(world, bucket, version_id), None)
+    damage_row(world.nodes, path_of(bucket, version_id), None)
     world.run(bucket, days=2)
     assert world.s3("GET", bucket, "k").status == 404
 
 
-@pytest.mark.both_formats
 @pytest.mark.parametrize("action", [expire(1), noncurrent(1)], ids=["current", "noncurrent"])
 def test_a_damaged_size_does_not_select_an_object(world, action):
     is_current = action == expire(1)
@@ -61,20 +55,18 @@ def test_a_damaged_size_does_not_select_an_object(world, action):
     if not is_current:
         world.put(bucket, "k")
     before = world.versions(bucket)
-    damage_row(world.nodes, path_of(world, bucket, version_id), "size = 129")
+    damage_row(world.nodes, path_of(bucket, version_id), "size = 129")
     assert (world.run(bucket, days=3)["changed"], world.versions(bucket)) == (1, before)
 
 
-@pytest.mark.both_formats
 def test_a_marker_with_a_damaged_type_does_not_count_as_a_kept_version(world):
     bucket = world.bucket(rule(noncurrent(1, kept=1)), versioning="Enabled")
     oldest, marker, _ = world.put(bucket, "k"), delete(world, bucket), world.put(bucket, "k")
-    damage_row(world.nodes, path_of(world, bucket, marker), "content_type = replace(content_type, 'del', 'eel')")
+    damage_row(world.nodes, path_of(bucket, marker), "content_type = replace(content_type, 'del', 'eel')")
     world.run(bucket, days=3)
     assert oldest in world.versions(bucket)
 
 
-@pytest.mark.both_formats
 @pytest.mark.parametrize("versioning", [None, "Enabled"])
 def test_a_damaged_time_does_not_make_an_object_older(world, versioning):
     """The row keeps the time of its last change, and gets a write that is a year older."""
@@ -83,7 +75,7 @@ def test_a_damaged_time_does_not_make_an_object_older(world, versioning):
     if versioning:
         world.set_versioning(bucket, versioning)
     older = f"(substr(created_at, 1, 10) - {year}) || substr(created_at, 11, 6) || '+0+{year * 100_000:x}'"
-    damage_row(world.nodes, path_of(world, bucket), f"created_at = {older}")
+    damage_row(world.nodes, path_of(bucket), f"created_at = {older}")
     assert (world.run(bucket, days=2)["changed"], world.s3("GET", bucket, "k").status) == (1, 200)
 
 

@@ -15,7 +15,7 @@ from tests.support.sync_world import SyncWorld, write_realms
 def nodes(tmp_path_factory):
     directory = tmp_path_factory.mktemp("sync")
     write_realms(directory)
-    with StorageNodes(directory, stored_format=5) as found:
+    with StorageNodes(directory) as found:
         yield found
 
 

@@ -112,6 +112,7 @@ def test_locks_stay_in_force(s3):
     bucket, until_ms = LinkedBucket(s3), (int(time.time()) + 3600) * 1000
     bucket.put("null", b"from before")
     links = bucket.with_links().links
+    links.allow_locks()
     links.link("null", links.keep("null", is_null=True, headers={LOCK: VersionLock(None, ON).dump()}))
     retention = {LOCK: VersionLock(Retention(COMPLIANCE, until_ms)).dump()}
     locked = {"k": bucket.put("k", b"locked", stored=retention), "null": "null"}

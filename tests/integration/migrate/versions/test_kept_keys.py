@@ -6,10 +6,11 @@ from functools import partial
 import pytest
 
 from objstore.core.errors import BadRequest, DomainError
-from objstore.core.snapshots import alias_of
 from objstore.migrate.versions import give_up_version
 from tests.integration.container.passes.copier.test_same_versions import Pair
 from tests.integration.object.passes.test_expire import Expiry
+from tests.integration.s3.test_snapshots import Bucket
+from tests.support.both_apis import Site
 from tests.support.damaged_nodes import lose_object
 from tests.support.encryption import encrypting
 from tests.support.lifecycle import LifecycleWorld, expire, noncurrent, rule
@@ -264,18 +265,12 @@ def test_replication_sends_what_was_unsent_and_no_deletion_of_the_upgrade(tmp_pa
         assert pair.settled() == [b"unsent", b"kept", b"null"]
 
 
-def contents(bucket, snapshot):
-    """Returns the body of each listed key, after comparing it with the listing."""
-    alias = LinkedBucket(bucket.s3, alias_of(bucket.name, snapshot))
-    replies = {key: alias("GET", key) for key, *_ in alias.objects()}
-    assert [(key, each.headers["etag"], str(len(each.body))) for key, each in replies.items()] == alias.objects()
-    return {key: each.body for key, each in replies.items()}
-
-
 @pytest.mark.long_except("False")
 @pytest.mark.parametrize("is_kept", [False, True])
 def test_snapshots_keep_their_contents(nodes, is_kept):
-    bucket = LinkedBucket(S3Site(nodes.proxy()))
+    proxy = nodes.proxy()
+    reader = Bucket(Site(proxy), is_versioned=False)
+    bucket = LinkedBucket(S3Site(proxy, "AUTH_main"), reader.name, "AUTH_main")
     for key in ("k", "plain", "promoted"):
         bucket.put(key, b"null")
         assert bucket("PUT", key, "tagging", body=TAGS).status == 200
@@ -291,13 +286,13 @@ def test_snapshots_keep_their_contents(nodes, is_kept):
     expected["second"] = expected["first"] | {"k": b"second", "later": b"second"}
     if is_kept:
         assert [*bucket.upgrade(refusing_copies(nodes, "k"))] == ["k"]
-        assert bucket("PUT", None, "snapshots&name=while-kept").status == 200
+        reader.snapshot("while-kept")
         expected["while-kept"] = expected["second"] | {"k": b"third", "promoted": b"third"}
-        for alias in (LinkedBucket(bucket.s3, alias_of(bucket.name, name)) for name in expected):
-            assert is_refused(alias("GET", "k")) and is_refused(alias("GET", None, "list-type=2"))
-            assert alias.read("plain") == b"null"
+        for name in expected:
+            assert is_refused(reader("GET", "/k", at=name)) and is_refused(reader("GET", "?list-type=2", at=name))
+            assert reader("GET", "/plain", at=name).body == b"null"
     assert bucket.upgrade() == {}
     assert [each[0] for each in bucket.versions("prefix=k")] == ["k"] * 3
     for key in ("k", "plain", "promoted", "later", "deleted"):
         bucket.put(key, b"after the upgrade")
-    assert {name: contents(bucket, name) for name in expected} == expected
+    assert {name: reader.contents(name) for name in expected} == expected
