@@ -229,7 +229,8 @@ def session(node, offer="", updates=b"", **headers):
     named = {name.replace("_", "-"): value for name, value in headers.items()}
     lines = node.call("SSYNC", "/sdb1/0", POLICY | named, body).body.decode().split("\r\n")
     assert lines[-2] == ":UPDATES: END", lines
-    return lines[lines.index(":MISSING_CHECK: START") + 1].removeprefix(f"{HASH} ")
+    wanted = lines[lines.index(":MISSING_CHECK: START") + 1 : lines.index(":MISSING_CHECK: END")]
+    return "".join(wanted).removeprefix(f"{HASH} ")
 
 
 @pytest.mark.parametrize(

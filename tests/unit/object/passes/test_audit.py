@@ -13,7 +13,6 @@ from objstore.daemon.pass_ import EVERYTHING, PassScope
 from objstore.object.passes.audit.settings import ObjectAuditorSettings
 from objstore.runtime.checksum import hasher
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.engine import Absent
 from tests.support.auditing import AT, audit, make_auditor
 from tests.support.bit_rot import as_released, as_swift, has_block_checksums
 from tests.support.clock import SimClock
@@ -93,7 +92,10 @@ class TestDamage:
         damage(tmp_path, address)
         counts, recon = audit(make_auditor(tmp_path, clock))
         assert counts["quarantined"] == 1
-        assert engine.open(address) == Absent(None)
+        # The body of an object may be its last copy, so a damaged POST is quarantined alone.
+        assert engine.live(address).names == (
+            (f"{ts(AT).internal}.data",) if damage is lose_the_posted_metadata else ()
+        )
         top = "objects" if policy_index == 0 else "objects-1"
         assert os.listdir(tmp_path / "sda" / "quarantined" / top) == [address.hash_hex]
         assert sum(stats["quarantined"] for stats in recon.values()) == 1
