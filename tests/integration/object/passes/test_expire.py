@@ -31,6 +31,7 @@ from tests.support.damaged_nodes import damage_database
 from tests.support.drive_objects import DriveObjects
 from tests.support.identities import KEYED
 from tests.support.pipeline import RecordingApp
+from tests.support.replication import Copies
 from tests.support.storage_nodes import StorageNodes
 from tests.support.wire import headers_sent
 
@@ -243,9 +244,11 @@ class TestWhatIsNotFound:
     def test_keeps_its_entry_until_the_reclaim_age(self, expiry):
         expiry.put()
         expiry.wait_for_queue()
-        for node in range(4):
-            if (expiry.nodes.device_root(node) / f"sd{node}" / "objects").exists():
-                expiry.nodes.lose_objects(node)
+        copies, name = Copies(expiry.nodes), OBJECT.removeprefix("/v1")
+        for node in copies.primaries(name):
+            address = copies.address(name, node)
+            partition = copies.engine(node).partition(address.device, 0, address.partition)
+            assert partition.remove_confirmed(address.suffix, partition.inventory(address.suffix), None) == 1
         assert expiry.run() == {"missing": 1}
         assert len(expiry.entries()) == 1
         assert expiry.run(clock=SimClock(expiry.at + 604_801.0)) == {"dropped": 1}

@@ -121,6 +121,11 @@ def start(tmp_path, monkeypatch):
         yield started
 
 
+def jobs_of(daemon):
+    """Returns the jobs for the policy whose ring grows."""
+    return [job for job in daemon.jobs(EVERYTHING) if job.policy_index == 0]
+
+
 def kinds(*quick):
     return [pytest.param(kind, marks=() if kind in quick else pytest.mark.long) for kind in KINDS]
 
@@ -190,7 +195,7 @@ def test_a_drive_returns_after_two_increases_and_brings_no_deleted_object_back(s
 @pytest.mark.parametrize("kind", ["files", pytest.param("packed", marks=pytest.mark.long)])
 def test_jobs_of_the_old_power_remove_nothing(start, kind):
     growing = start(kind)
-    jobs = [(each, list(each.jobs(EVERYTHING))) for each in growing.replicators]
+    jobs = [(each, jobs_of(each)) for each in growing.replicators]
     for _ in range(2):
         advance_ring(growing.ring_file)
     assert all(each.run(job) == {"deferred": 1} for each, some in jobs for job in some)
@@ -203,7 +208,7 @@ def test_a_pass_defers_its_jobs_when_the_drive_is_ahead_of_its_ring(start, kind)
     growing = start(kind)
     advance_ring(growing.ring_file)
     daemon = (growing.coded.reconstructors if growing.coded else growing.replicators)[0]
-    jobs = list(daemon.jobs(EVERYTHING))
+    jobs = jobs_of(daemon)
     (growing.drive(0) / "layout/objects.files").write_bytes(DrivePower(PART_POWER, 0).raised(PART_POWER + 1).encode())
     assert jobs and all(daemon.run(job) == {"deferred": 1} for job in jobs)
 
@@ -213,7 +218,7 @@ def test_no_step_waits_for_the_rest_of_a_replication_pass(start):
     growing = start("files")
     replicator = growing.replicators[0]
     for _ in range(3):
-        jobs = list(replicator.jobs(EVERYTHING))
+        jobs = jobs_of(replicator)
         advance_ring(growing.ring_file)
         assert jobs and all(replicator.run(job) == {"deferred": 1} for job in jobs)
 
