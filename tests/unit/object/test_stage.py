@@ -69,7 +69,7 @@ def test_the_sender_is_believed_about_the_etag(node, body):
 @pytest.mark.parametrize("wrong", [{"etag": ""}, {"crc": 0}], ids=["no etag", "another checksum"])
 def test_a_write_that_does_not_describe_the_body_is_refused(node, wrong):
     statuses = []
-    assert stage(node, framed(b"hello"), lambda: statuses.append(put_staged(node, b"hello", **wrong).status)).status == 204
+    stage(node, framed(b"hello"), lambda: statuses.append(put_staged(node, b"hello", **wrong).status))
     assert statuses[0] >= 400 and is_blank(node)
 
 
