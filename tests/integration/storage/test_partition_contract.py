@@ -14,11 +14,11 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
 from objstore.storage.engines import EngineContext, engines_for, local_readers_for
 from objstore.storage.memory.engine import MemoryEngine
-from objstore.storage.packed.engine import PackedEngine
 from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectTimestamps
 from objstore.storage.resolve import NOTHING, data_name
 from tests.support.objects import (
     SECRETS,
+    FileWritingEngine,
     directory_of,
     make_address,
     make_disk_engine,
@@ -34,7 +34,7 @@ AT = float(int(time.time()) - 3600)
 HOUR_NS = 3600 * 10**9
 
 
-@pytest.fixture(params=[make_disk_engine, make_packed_engine, make_memory_engine], ids=["disk", "packed", "memory"])
+@pytest.fixture(params=[make_disk_engine, make_packed_engine, make_memory_engine], ids=["files", "packed", "memory"])
 def engine(request, tmp_path):
     return request.param(tmp_path, SystemClock())
 
@@ -51,7 +51,7 @@ def truncated(engine, partition, tmp_path):
     """The same partition, after the object has lost the end of its body."""
     if isinstance(engine, MemoryEngine):
         engine.drive("sda").find(ADDRESS).files[data_name(ts(AT))].content = b"he"
-    elif isinstance(engine, PackedEngine):
+    elif not isinstance(engine, FileWritingEngine):
         (volume,) = tmp_path.glob("sda/objects/packed/*.v1")
         volume.write_bytes(volume.read_bytes().replace(b"hello", b"he\0\0\0"))
     else:
@@ -161,7 +161,7 @@ def test_the_change_token_stays_until_the_next_write(engine, partition):
 
 def test_only_an_engine_with_directories_has_a_location_that_exists(engine, partition, tmp_path):
     assert partition.location(HASH).startswith(f"{tmp_path}/sda/objects/0/")
-    assert os.path.exists(partition.location(HASH)) == (not isinstance(engine, MemoryEngine | PackedEngine))
+    assert os.path.exists(partition.location(HASH)) == isinstance(engine, FileWritingEngine)
     assert (partition.rsync_directory is None) == isinstance(engine, MemoryEngine)
 
 

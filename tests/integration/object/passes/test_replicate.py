@@ -178,13 +178,13 @@ def test_a_damaged_copy_does_not_count_as_a_confirmation(nodes, copies):
     assert all(copies.read(node, NAME)[0] == b"hello" for node in (damaged, *others))
 
 
-def test_a_damaged_body_is_set_aside_and_never_spread(nodes, copies):
+def test_a_damaged_body_is_set_aside_and_never_spread(nodes, copies, caplog):
     copies.writes_files = True
     first, *others = copies.primaries(NAME)
     copies.put(first, NAME)
     (copies.directory(first, NAME) / data(RECENT)).write_bytes(b"jello")
-    counts = run_pass(make_replicator(nodes, first))
-    assert counts["failures"] >= 1
+    run_pass(make_replicator(nodes, first))
+    assert "CRC32C of the body" in caplog.text
     assert copies.names(first, NAME) == []
     assert all(copies.names(node, NAME) == [] for node in others)
     assert list((nodes.device_root(first) / f"sd{first}" / "quarantined" / "objects").iterdir())

@@ -158,7 +158,7 @@ def test_a_frozen_node_is_waited_for_once_and_asked_again_later(nodes, copies):
 
             return ask
 
-    replicator.calls = Calls()
+    replicator.calls = replicator.deliverer.calls = Calls()
     replicator.absences.clock = clock = SimClock(1000.0)
     run_pass(replicator)
     assert len(asked) == 1

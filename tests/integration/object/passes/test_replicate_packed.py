@@ -264,13 +264,13 @@ def one_slot_for_notes(monkeypatch):
 @pytest.fixture
 def receiver(monkeypatch, nodes, copies):
     """The RecordReceiver of the second primary of NAME."""
-    found, accepts = {}, RecordReceiver.accepts
+    found, store = {}, RecordReceiver.store
 
-    def noting(self, device, policy_index):
+    def noting(self, device, *arguments):
         found[device] = self
-        return accepts(self, device, policy_index)
+        return store(self, device, *arguments)
 
-    monkeypatch.setattr(RecordReceiver, "accepts", noting)
+    monkeypatch.setattr(RecordReceiver, "store", noting)
     first, second, _ = copies.primaries(NAME)
     copies.put(first, NAME)
     clean_pass(copies.replicator(first))
