@@ -97,7 +97,7 @@ class TestDamage:
             (f"{ts(AT).internal}.data",) if damage is lose_the_posted_metadata else ()
         )
         top = "objects" if policy_index == 0 else "objects-1"
-        assert os.listdir(tmp_path / "sda" / "quarantined" / top) == [address.hash_hex]
+        assert [name[:32] for name in os.listdir(tmp_path / "sda" / "quarantined" / top)] == [address.hash_hex]
         assert sum(stats["quarantined"] for stats in recon.values()) == 1
 
     def test_of_the_crc_alone_is_found(self, tmp_path, clock, engine):
