@@ -7,7 +7,6 @@ from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.plan import PeerStatus
 from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.databases.sender import DatabaseSender, RowLimits
-from objstore.wire.replication.change_tokens import CHANGE_TOKEN
 from tests.support.backends import POLICIES
 from tests.support.clock import SimClock
 from tests.support.databases import make_account, make_container, row, time_of
@@ -37,11 +36,11 @@ class FailingRsync(DatabaseRsync):
         return "exit code 10: connection refused"
 
 
-def sent(broker, *answers, rsync=None, headers=(), clock=None, **limits):
+def sent(broker, *answers, rsync=None, clock=None, **limits):
     """(report, what the peer was asked: operations, or the methods of other requests)."""
     database = broker.database
     database.flush()
-    with replica_server(*answers, headers=headers) as (server, place, peers):
+    with replica_server(*answers) as (server, place, peers):
         sender = DatabaseSender(
             peers, DatabaseFileSender(peers, rsync), POLICIES, clock or SimClock(), RowLimits(**limits)
         )
@@ -143,6 +142,6 @@ def test_no_copy_is_left_behind(tmp_path):
 def test_a_peer_that_does_not_understand_an_offer_gets_all_rows(tmp_path, response):
     broker = make_container(tmp_path, policy_index=2)
     broker.add_many([row(f"o{number:03}", policy=2) for number in range(300)])
-    report, asked, _ = sent(broker, (200, EMPTY), response, (202, b""), headers=[(CHANGE_TOKEN, "")])
+    report, asked, _ = sent(broker, (200, EMPTY), response, (202, b""))
     assert asked == ["sync", "offer_items", "merge_items", "merge_syncs"]
     assert (report.fate, report.rows) == (PeerStatus.CONFIRMED, 300)
