@@ -32,8 +32,6 @@ ATTEMPTS = 5
 """How many timestamps a write tries, unless it has a time limit instead. Other clients may write continuously."""
 CONTENTION_TIMEOUT_S = 20.0
 """How long a write waits for competing writes. This exceeds the life of a failed proxy's promises."""
-ID_ATTEMPTS = 3
-"""How many ids a new version tries if other writes have chosen the same ones."""
 REREADS = 10
 """How often a write is computed again while other requests change what it has read."""
 

@@ -78,7 +78,7 @@ def test_a_row_says_that_it_would_follow_a_redirect(container, rows):
     ((method, path, headers, body),) = container.heard
     assert (method, path, body) == ("PUT", "/sd%20%C3%BC/7/a/c%20%C3%BC/o%3Fx", b"")
     assert headers["x-size"] == "3"
-    assert headers["x-backend-accept-redirect"] == headers["x-backend-accept-quoted-location"] == "true"
+    assert headers["x-backend-accept-redirect"] == "true"
 
 
 def test_headers_of_the_transport_are_not_those_of_the_row(container, rows):

@@ -7,10 +7,17 @@ import pytest
 
 from objstore.proxy.read.object_body import BodyLost
 from tests.support.bit_rot import WRITERS, flip_bit
+from tests.support.packed import write_only_files
 from tests.support.storage_nodes import StorageNodes
 
 BODY = random.Random(0).randbytes(2_500_000)
 BAD = 2_000_000
+
+
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """Some of these tests look at the data files, or damage them."""
+    write_only_files(monkeypatch)
 
 
 @pytest.fixture(scope="module", params=["strong", "available"])

@@ -11,12 +11,19 @@ from objstore.http.wsgi.environ import ACL, AUTHORIZE, BEFORE_COMMIT, NEVER_EXPI
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.runtime import green
+from tests.support.packed import write_only_files
 from tests.support.pipeline import make_environ
 from tests.support.storage_nodes import StorageNodes, eventually, forget_settings
 
 BIG = bytes(range(251)) * 5000
 FAST = {"post_quorum_timeout": "0.05", "lend_timeout": "0.1", "concurrency_timeout": "0.05", "conn_timeout": "0.2"}
 FAST |= {"recoverable_node_timeout": "0.2", "node_timeout": "2"}
+
+
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """Some of these tests look at the data files, or damage them."""
+    write_only_files(monkeypatch)
 
 
 @pytest.fixture(scope="module")
@@ -652,7 +659,7 @@ def test_a_get_resumes_from_another_replica_when_its_server_dies_in_mid_body(fra
 
 
 def test_a_get_is_cut_when_its_server_finds_the_object_corrupt(fragile, monkeypatch):
-    """Swift and earlier releases find damage only after they have sent it, and do not claim otherwise."""
+    """Without block checksums, a server finds damage only after it has sent it, and does not claim otherwise."""
     from objstore.proxy.read.object_body import BodyLost
 
     monkeypatch.setattr("objstore.object.response_body.StoredResponseBody.is_verified", False)

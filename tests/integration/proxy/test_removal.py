@@ -21,6 +21,7 @@ from tests.integration.account.passes.test_uploads import reap
 from tests.integration.container.passes.test_reconcile import Misplacement
 from tests.integration.object.passes.test_expire import Expiry
 from tests.support.object_filters import FilteredClient
+from tests.support.packed import write_only_files
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import Away, StorageNodes
@@ -265,7 +266,8 @@ def test_an_unguarded_container_costs_no_further_request(nodes, bucket, request,
 
 
 @pytest.mark.long
-def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule):
+def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule, monkeypatch):
+    write_only_files(monkeypatch)
     with StorageNodes(tmp_path, consistency="strong") as nodes:
         expiry = Expiry(nodes)
         kept, other = expiry.paths_of_one_queue(2)  # Without the rule, these two would be a batch.
@@ -282,7 +284,8 @@ def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule):
 
 
 @pytest.mark.long
-def test_the_expirer_keeps_a_protected_part_that_was_queued_for_deletion(tmp_path, rule):
+def test_the_expirer_keeps_a_protected_part_that_was_queued_for_deletion(tmp_path, rule, monkeypatch):
+    write_only_files(monkeypatch)
     with StorageNodes(tmp_path, consistency="strong") as nodes:
         expiry, s3 = Expiry(nodes), S3Site(nodes.proxy(), min_segment_size="1")
         upload = Upload(s3, "c")
@@ -318,9 +321,9 @@ def test_the_account_reaper_keeps_the_object_and_its_container(tmp_path, rule):
         world.delete_account()
         counts = world.reap()
         assert (counts["objects_deleted"], counts["objects_remaining"], counts["containers_remaining"]) == (1, 1, 1)
-        assert world.listings("c") == [["kept"]] * 3 and len(world.data_files()) == 3
+        assert world.listings("c") == [["kept"]] * 3 and len(world.bodies()) == 3
         rule.lift()
-        assert world.reap()["containers_deleted"] == 1 and world.data_files() == []
+        assert world.reap()["containers_deleted"] == 1 and world.bodies() == []
 
 
 def test_the_account_reaper_keeps_the_parts_of_a_protected_object(tmp_path, rule):
@@ -334,13 +337,13 @@ def test_the_account_reaper_keeps_the_parts_of_a_protected_object(tmp_path, rule
         upload = Upload(s3, bucket, headers={"x-amz-meta-keep": "yes"})
         upload.put(1, b"part")
         assert upload.complete().status == 200
-        before = sorted(world.data_files())
+        before = sorted(world.bodies())
         world.delete_account()
-        assert world.reap()["containers_remaining"] == 2 and sorted(world.data_files()) == before
+        assert world.reap()["containers_remaining"] == 2 and sorted(world.bodies()) == before
         rule.lift()
         world.reap()  # The parts are deleted by the first job that finds the bucket gone.
         world.reap()
-        assert world.data_files() == []
+        assert world.bodies() == []
 
 
 def test_the_upload_reaper_keeps_the_upload(nodes, s3, bucket, rule):

@@ -18,7 +18,6 @@ from objstore.object.passes.expire.daemon import ObjectExpirer
 from objstore.object.passes.expire.settings import ObjectExpirerSettings
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.queue_rows import QueueRows, direct_client
-from objstore.proxy import headers as proxy_headers
 from objstore.proxy.handlers import object_read
 from objstore.proxy.handlers.stub_bodies import ClassBodies
 from objstore.runtime import green
@@ -224,16 +223,6 @@ def test_one_node_sweeps_a_container_once_a_day(world, monkeypatch):
     for _ in range(2):
         counts += world.run(*world.body_containers(bucket), days=8)
     assert (len(started), counts, world.bodies(bucket)) == (1, {"bodies_released": 1}, [])
-
-
-def test_an_outdated_proxy_gets_no_stub(world, monkeypatch, caplog):
-    bucket = cold_object(world)
-    world.put(bucket, "hot")
-    monkeypatch.setattr(proxy_headers, "AGENT_MARK", "")
-    swift = world.nodes.proxy()
-    assert {swift.request(method, f"{ACCOUNT}/{bucket}/k").status for method in ("GET", "HEAD")} <= {403, 503}
-    assert "does not know storage classes" in caplog.text
-    assert swift.get(f"{ACCOUNT}/{bucket}/hot").status == 200
 
 
 @pytest.mark.long

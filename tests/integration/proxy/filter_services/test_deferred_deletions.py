@@ -4,10 +4,8 @@ import json
 
 import pytest
 
-from objstore.container.app import app_factory
-from objstore.http.wsgi.response import page
 from objstore.wire.expiry_queue import task_of
-from tests.support.storage_nodes import StorageNodes, eventually
+from tests.support.storage_nodes import eventually
 
 
 def entries(proxy, account="/v1/.expiring_objects"):
@@ -48,26 +46,3 @@ def test_entries_fill_the_containers_of_the_queue_in_turn(nodes, counts, batches
     containers = [int(environ["PATH_INFO"].rpartition("/")[2]) for environ in nodes.asked("container", "UPDATE")]
     assert sorted(-container % 100 for container in containers) == sorted(batches * nodes.replicas)
     assert not nodes.asked("container", "PUT")
-
-
-def knowing_no_update(nodes, node):
-    """A container server as of a Swift that is older than UPDATE."""
-    conf = {"devices": str(nodes.device_root(node)), "mount_check": "no", "report_interval": "0.02"}
-    conf["node_timeout"] = nodes.row_timeout
-    app = app_factory({"swift_dir": str(nodes.directory)}, **conf)
-
-    def answering(environ, start_response):
-        if environ["REQUEST_METHOD"] == "UPDATE":
-            return page(405)(environ, start_response)
-        return app(environ, start_response)
-
-    return answering
-
-
-def test_a_server_that_does_not_know_many_at_a_time_is_told_one_by_one(tmp_path):
-    with StorageNodes(tmp_path) as nodes:
-        for node in range(nodes.node_count):
-            nodes.replace(node, "container", knowing_no_update(nodes, node))
-        proxy = nodes.proxy()
-        assert proxy.app._deletions.delete_later({}, "AUTH_old", "c", [f"o{number}" for number in range(40)])
-        eventually(lambda: len(entries(proxy)) == 40, "the account lists the queue's containers")

@@ -10,7 +10,7 @@ import pytest
 from objstore.core.policy import ErasureScheme
 from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.object import shared_upload
-from objstore.object.handlers import put_body
+from objstore.object.handlers import stage
 from objstore.object.upload import UploadReceiver
 from objstore.peers import shared_sink
 from objstore.proxy.write import local_staging, upload, window_sink
@@ -29,11 +29,11 @@ SCHEMES = {"replicas": None, "fragments": ErasureScheme(2, 2, segment_size=3 * B
 @pytest.fixture
 def offered(monkeypatch):
     """The address of each file that a proxy has accepted."""
-    addresses, blocks = [], put_body.shared_blocks
+    addresses, blocks = [], stage.shared_blocks
     monkeypatch.setattr(shared_upload, "BLOCK_BYTES", BLOCK)
     monkeypatch.setattr(memory_file, "use_huge_pages", lambda *_: None)
-    monkeypatch.setattr(put_body, "MEMORY_FILES", shared_upload.SharedMemoryFilePool())
-    monkeypatch.setattr(put_body, "shared_blocks", lambda *given: addresses.append(given[0].address) or blocks(*given))
+    monkeypatch.setattr(stage, "MEMORY_FILES", shared_upload.SharedMemoryFilePool())
+    monkeypatch.setattr(stage, "shared_blocks", lambda *given: addresses.append(given[0].address) or blocks(*given))
     return addresses
 
 
@@ -115,7 +115,7 @@ def test_servers_whose_memory_is_out_of_reach_get_the_object_through_the_socket(
 
 @pytest.mark.sampled
 def test_uploads_beyond_the_limit_use_the_socket(nodes, offered, monkeypatch):
-    monkeypatch.setattr(put_body, "MEMORY_FILES", shared_upload.SharedMemoryFilePool(1))
+    monkeypatch.setattr(stage, "MEMORY_FILES", shared_upload.SharedMemoryFilePool(1))
     put_and_read(nodes.proxy())
     assert (len(offered), stored_count(nodes)) == (1, nodes.node_count)
 

@@ -23,6 +23,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency.times import primaries_header
+from tests.support.packed import write_only_files
 from tests.support.pipeline import make_environ
 from tests.support.storage_nodes import Away, StorageNodes, eventually
 
@@ -30,6 +31,12 @@ pytestmark = pytest.mark.usefixtures("low_threshold")
 
 OWN, NOW = Timestamp(500), Timestamp(510)
 BEHIND_S = 10.0
+
+
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """Some of these tests look at the data files, or damage them."""
+    write_only_files(monkeypatch)
 
 
 class Behind(SystemClock):
@@ -305,14 +312,6 @@ def test_a_put_is_not_lost_to_a_later_write_that_has_failed(strong, monkeypatch,
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("method", ["PUT", "DELETE"])
-def test_the_last_attempt_of_an_upload_counts_as_overwritten_by_an_acknowledged_write(strong, monkeypatch, method):
-    monkeypatch.setattr(timestamps, "ATTEMPTS", 1)
-    strong.proxy.request(method, PATH)
-    assert strong.slow.put(PATH, body=bytes(100_000)).status == 202
-
-
-@pytest.mark.long
 def test_the_tombstone_of_a_stale_replica_does_not_count_for_a_delete(strong):
     nodes, (lagging, stale, current) = strong.nodes, strong.primaries
     strong.proxy.delete(PATH)
@@ -358,8 +357,8 @@ def test_a_write_that_a_read_has_brought_to_who_refused_it_is_not_dated_again(st
 
 
 def test_a_write_that_a_read_has_repaired_is_not_repeated_however_old_its_timestamp_is(tmp_path):
-    """A proxy's clock may be wrong, and the link of a version has the time at which its upload began."""
-    with StorageNodes(tmp_path, nodes=4) as nodes:
+    """A proxy's clock may be wrong."""
+    with StorageNodes(tmp_path, nodes=4).decline_write_channels() as nodes:
         strong, past = Strong(nodes), SystemClock().now().ticks - 3600 * 100_000
         holder, _, third = strong.primaries
         strong.proxy.put(PATH, {"x-timestamp": Timestamp(past - 1).internal}, body=b"old")

@@ -49,12 +49,12 @@ OTHERWISE = {
 }
 
 
-def packing_node(root, *, is_packing=True):
-    engine = PackedEngine(Devices(root, False), SECRETS, SystemClock(), lambda index: 0, is_packing=is_packing)
-    return ObjectNode(root, engine=engine)
+def file_node(root):
+    """Returns a server that stores every object as files, as they are on an upgraded drive."""
+    return ObjectNode(root, part_power=None)
 
 
-@pytest.fixture(scope="module", params=[ObjectNode, packing_node], ids=["files", "packed"])
+@pytest.fixture(scope="module", params=[file_node, ObjectNode], ids=["files", "packed"])
 def make_node(request):
     return request.param
 
@@ -114,7 +114,7 @@ def test_a_stale_replica_is_left_to_the_server(tmp_path, local, make_node, metho
 
 
 def test_damage_is_left_to_the_server(tmp_path, local):
-    server = ObjectNode(tmp_path)
+    server = file_node(tmp_path)
     assert server.put("/sdb1/0/a/c/o", b"as written").status == 201
     data = next(server.directory("/sdb1/0/a/c/o").iterdir())
     with open(data, "r+b") as file:
@@ -126,7 +126,7 @@ def test_damage_is_left_to_the_server(tmp_path, local):
 
 
 def test_a_damaged_record_is_left_to_the_server(tmp_path, local):
-    assert packing_node(tmp_path).put("/sdb1/0/a/c/o", b"as written").status == 201
+    assert ObjectNode(tmp_path).put("/sdb1/0/a/c/o", b"as written").status == 201
     (volume,) = tmp_path.rglob("*.v1")
     volume.write_bytes(volume.read_bytes().replace(b"as written", b"as damaged"))
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
@@ -134,21 +134,18 @@ def test_a_damaged_record_is_left_to_the_server(tmp_path, local):
     assert local.respond(NODE, BackendRequest("GET", "/0/a/c/o", [])) is None
 
 
-def test_a_proxy_that_does_not_know_of_a_conversion_reads_the_newest_form(tmp_path, local, monkeypatch):
+def test_a_proxy_reads_the_record_that_has_replaced_a_file(tmp_path, local, monkeypatch):
     monkeypatch.setattr(LocalResponseCache, "is_stable", lambda *_: True)
-    files = ObjectNode(tmp_path)
+    files = file_node(tmp_path)
     assert files.put("/sdb1/0/a/c/o", b"a file").status == 201
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     request = BackendRequest("GET", "/0/a/c/o", [])
     assert local.respond(NODE, request).body == b"a file"
     with monkeypatch.context() as patch:
         patch.setattr(removal, "remove_superseded", lambda *_: None)
-        assert packing_node(tmp_path).put("/sdb1/0/a/c/o", b"a record", X_Timestamp="1895238401.00000").status == 201
+        assert ObjectNode(tmp_path).put("/sdb1/0/a/c/o", b"a record", X_Timestamp="1895238401.00000").status == 201
     assert any(files.directory("/sdb1/0/a/c/o").iterdir())
     assert local.respond(NODE, request).body == b"a record"
-    unpacking = packing_node(tmp_path, is_packing=False)
-    assert unpacking.put("/sdb1/0/a/c/o", b"a file again", X_Timestamp="1895238402.00000").status == 201
-    assert local.respond(NODE, request).body == b"a file again"
 
 
 @pytest.mark.sampled
@@ -182,7 +179,7 @@ def test_every_write_is_seen_at_once_across_merges_and_compactions(tmp_path, see
 
 
 def test_a_drive_that_becomes_stale_while_its_log_is_opened_does_not_count(tmp_path, local, monkeypatch):
-    assert packing_node(tmp_path).put("/sdb1/0/a/c/o", b"old").status == 201
+    assert ObjectNode(tmp_path).put("/sdb1/0/a/c/o", b"old").status == 201
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     view = ReadOnlyLog.view
     monkeypatch.setattr(ReadOnlyLog, "view", lambda log: mark_stale(Fs(), tmp_path / "sdb1") or view(log))
@@ -199,7 +196,7 @@ def test_a_file_that_is_not_in_memory_is_left_to_the_server(local, monkeypatch):
 
 
 def test_the_hub_is_released_before_a_record_is_read_from_the_disk(tmp_path, local, monkeypatch):
-    assert packing_node(tmp_path).put("/sdb1/0/a/c/o", b"cold").status == 201
+    assert ObjectNode(tmp_path).put("/sdb1/0/a/c/o", b"cold").status == 201
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     releases = []
     monkeypatch.setattr(green_fs, "read_cached", not_in_memory)

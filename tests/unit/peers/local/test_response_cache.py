@@ -92,7 +92,7 @@ needs_cached_fs = pytest.mark.skipif(
 @needs_cached_fs
 def test_a_change_while_a_slow_reader_reads_is_not_missed(tmp_path, monkeypatch):
     """Both changes lie in one tick, and the reader goes on long after it."""
-    server = ObjectNode(tmp_path)
+    server = ObjectNode(tmp_path, part_power=None)
     assert server.put("/sdb1/5/a/c/o", b"before").status == 201
     status = os.stat(server.directory("/sdb1/5/a/c/o"))
     now_ns = [status.st_ctime_ns]
@@ -117,7 +117,7 @@ def test_a_change_while_a_slow_reader_reads_is_not_missed(tmp_path, monkeypatch)
 @pytest.mark.parametrize("change", [_put, _post, _delete, _lose, _replace])
 @pytest.mark.parametrize("method", ["GET", "TIMES"])
 def test_whatever_happens_to_an_object_is_seen_at_once(tmp_path, monkeypatch, change, method):
-    server = ObjectNode(tmp_path)
+    server = ObjectNode(tmp_path, part_power=None)
     assert server.put("/sdb1/5/a/c/o", b"before").status == 201
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     request = BackendRequest(method, "/5/a/c/o", [])
