@@ -12,7 +12,7 @@ from objstore.core.names import ClientPath, quoted, text_of, wsgi_of
 from objstore.core.object_lock import VERSIONS_LOCKED
 from objstore.core.row_etag import joined
 from objstore.core.snapshots import ABSENT, CATALOG_NAME, BucketSnapshot, KeyPins, SnapshotCatalog, plain_state
-from objstore.core.timestamp import Timestamp
+from objstore.core.timestamp import Timestamp, http_date
 from objstore.core.version_names import (
     NULL,
     NULL_MARK,
@@ -405,6 +405,8 @@ def _response(version, marker_status):
         status, headers, body = version.seen
         return status, headers | {"x-amz-version-id": version.id} if status == 200 else headers, body
     headers = {"x-amz-version-id": version.id, "x-amz-delete-marker": "true"}
+    if marker_status == 405 and version.id != NULL:
+        headers["last-modified"] = http_date(int(version.at.seconds))
     return marker_status, headers, b""
 
 
