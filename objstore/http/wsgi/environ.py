@@ -378,7 +378,7 @@ class SmallObjectService(Protocol):
 class UploadFooters(Protocol):
     """Metadata of an object that is known only after its body has been read.
 
-    A small body is read before anything is sent to the object servers, and the footers are then ordinary headers.
+    The write follows the body, which is in memory or staged by then, so the footers become ordinary headers.
     """
 
     def footers(self) -> Mapping[str, str]:

@@ -4,7 +4,7 @@ The replicas are queried in turn or concurrently, and every response goes throug
 
 - The first 200, 206, 304, 412 or 416 from a replica that has a copy wins. If the newest copy is requested, all
   primaries are queried and the newest timestamp wins.
-- A container with native versions wins over one without. The change that has enabled them has left its timestamp as it
+- A container with versions wins over one without. The change that has enabled them has left its timestamp as it
   was, and the proxy must learn that the bucket needs majorities (proxy/majorities.py). A stale replica of a container
   may have lost that change, so the read continues as if it had failed, and uses its response only if none is better.
 - A response older than the newest 404 with a timestamp loses, because that copy should have been deleted.
@@ -34,7 +34,7 @@ class ReplicaResponse(NamedTuple):
 
     timestamp: The timestamp of its data or its tombstone; ZERO if unknown.
     touched: The timestamp of its metadata; ZERO if unknown.
-    has_entries: It describes a container with native versions.
+    has_entries: It describes a container with versions.
     is_stale: It describes a container, and comes from a stale replica.
     """
 

@@ -20,8 +20,8 @@ from tests.integration.account.passes.test_reap import World
 from tests.integration.account.passes.test_uploads import reap
 from tests.integration.container.passes.test_reconcile import Misplacement
 from tests.integration.object.passes.test_expire import Expiry
+from tests.support.drive_objects import DriveObjects
 from tests.support.object_filters import FilteredClient
-from tests.support.packed import write_only_files
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import Away, StorageNodes
@@ -266,8 +266,7 @@ def test_an_unguarded_container_costs_no_further_request(nodes, bucket, request,
 
 
 @pytest.mark.long
-def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule, monkeypatch):
-    write_only_files(monkeypatch)
+def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule):
     with StorageNodes(tmp_path, consistency="strong") as nodes:
         expiry = Expiry(nodes)
         kept, other = expiry.paths_of_one_queue(2)  # Without the rule, these two would be a batch.
@@ -277,15 +276,14 @@ def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule, monkeypatch)
         assert expiry.run() == {"protected": 1, "success": 1}
         rule.seen.clear()
         assert expiry.run() == {"protected": 1} and len(rule.seen) == 1
-        assert len(expiry.entries()) == 1 and len(expiry.data_files()) == 3
+        assert len(expiry.entries()) == 1 and len(expiry.stored()) == 3
         rule.lift()
         assert expiry.run() == {"success": 1}
-        assert expiry.entries() == expiry.data_files() == []
+        assert expiry.entries() == expiry.stored() == []
 
 
 @pytest.mark.long
-def test_the_expirer_keeps_a_protected_part_that_was_queued_for_deletion(tmp_path, rule, monkeypatch):
-    write_only_files(monkeypatch)
+def test_the_expirer_keeps_a_protected_part_that_was_queued_for_deletion(tmp_path, rule):
     with StorageNodes(tmp_path, consistency="strong") as nodes:
         expiry, s3 = Expiry(nodes), S3Site(nodes.proxy(), min_segment_size="1")
         upload = Upload(s3, "c")
@@ -296,7 +294,8 @@ def test_the_expirer_keeps_a_protected_part_that_was_queued_for_deletion(tmp_pat
         assert s3("DELETE", "c", "k").status == 204
         expiry.wait_for_queue(2)
         assert expiry.run() == {"protected": 1, "success": 1}
-        assert [path.read_bytes() for path in expiry.data_files()] == [b"kept part"] * 3
+        drives = (DriveObjects(nodes.device_root(node) / f"sd{node}", 0) for node in range(nodes.node_count))
+        assert [body for drive in drives for body in drive.bodies()] == [b"kept part"] * 3
 
 
 def test_an_object_that_has_expired_is_still_protected(nodes, bucket, rule):
