@@ -7,7 +7,7 @@ from tests.support.storage_nodes import STRONG, StorageNodes, eventually
 @pytest.fixture
 def strong_nodes(tmp_path):
     """Storage servers for one test, where consistency is strong."""
-    with StorageNodes(tmp_path, nodes=4, **STRONG) as running:
+    with StorageNodes(tmp_path, nodes=4, **STRONG).decline_write_channels() as running:
         yield running
 
 

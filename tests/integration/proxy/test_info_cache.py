@@ -12,7 +12,9 @@ PATH = "/v1/AUTH_a/c/o"
 
 @pytest.fixture
 def nodes(tmp_path):
-    with StorageNodes(tmp_path, **STRONG | {"concurrency_timeout": "10", "lend_timeout": "10"}) as running:
+    with StorageNodes(
+        tmp_path, **STRONG | {"concurrency_timeout": "10", "lend_timeout": "10"}
+    ).decline_write_channels() as running:
         yield running
 
 

@@ -16,6 +16,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
 from tests.support.identities import KEYED
+from tests.support.packed import write_only_files
 from tests.support.storage_nodes import Away, StorageNodes, forget_settings
 from tests.support.sync_states import make_stale
 
@@ -24,10 +25,16 @@ pytestmark = pytest.mark.usefixtures("low_threshold")
 CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 
 
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """These tests exchange or inspect the objects of a running server."""
+    write_only_files(monkeypatch)
+
+
 @pytest.fixture
 def nodes(tmp_path, monkeypatch):
     monkeypatch.setattr(backfill, "RING_KNOWN_S", 0.0)
-    with StorageNodes(tmp_path, nodes=4, consistency="strong") as running:
+    with StorageNodes(tmp_path, nodes=4, consistency="strong").decline_write_channels() as running:
         yield running
 
 

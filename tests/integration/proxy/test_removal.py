@@ -22,6 +22,7 @@ from tests.integration.container.passes.test_reconcile import Misplacement
 from tests.integration.object.passes.test_expire import Expiry
 from tests.support.drive_objects import DriveObjects
 from tests.support.object_filters import FilteredClient
+from tests.support.packed import write_only_files
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import Away, StorageNodes
@@ -33,6 +34,12 @@ KEEP = {"x-object-meta-keep": "yes"}
 JSON = {"accept": "application/json"}
 OBJECTION = "This object is kept."
 VERSIONING = "<VersioningConfiguration><Status>{}</Status></VersioningConfiguration>"
+
+
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """These tests exchange or inspect the objects of a running server."""
+    write_only_files(monkeypatch)
 
 
 class KeepMarked:
@@ -65,7 +72,7 @@ def rule():
 def nodes(tmp_path_factory):
     directory = tmp_path_factory.mktemp("removal")
     write_realms(directory)
-    with StorageNodes(directory, consistency="strong") as running:
+    with StorageNodes(directory, consistency="strong").decline_write_channels() as running:
         yield running
 
 

@@ -8,9 +8,16 @@ from objstore.core.policy import ErasureScheme
 from objstore.proxy.handlers import object_write
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from tests.support.packed import write_only_files
 from tests.support.storage_nodes import Away, StorageNodes
 
 SCHEMES = {"replicas": None, "2+2": ErasureScheme(2, 2)}
+
+
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """These tests exchange or inspect the objects of a running server."""
+    write_only_files(monkeypatch)
 
 
 @pytest.mark.long

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from objstore.http.wsgi.environ import CONDITION
-from objstore.http.wsgi.response import page
+from objstore.http.wsgi.response import Response, page
 from objstore.proxy.consistency import conditional_write
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
@@ -200,10 +200,9 @@ def test_a_write_that_one_server_may_have_is_not_refused(tmp_path, how, third):
                     list(app(environ, lambda *_: None))
                     start_response(third, [("Content-Length", "0")])
                     return []
-                answer = app(environ, start_response)
                 if node and method == PROMISE:
-                    for promise in nodes.device_root(node).glob("*/tmp/promise-*"):
-                        promise.unlink()
+                    return Response(204)(environ, start_response)
+                answer = app(environ, start_response)
                 if is_third:
                     over.wait()
                 return answer

@@ -5,7 +5,6 @@ from contextlib import closing
 import pytest
 
 from objstore.proxy.consistency import conditional_write
-from objstore.proxy.write.upload import StreamedUpload
 from objstore.runtime import green
 from objstore.storage.promises import HELD_S
 from tests.support.moves import MoveWorld
@@ -66,13 +65,16 @@ def test_an_upload_whose_promises_have_expired_does_not_succeed_beside_its_compe
         condition = {"If-Match": first.put(PATH, body=b"old").headers["etag"]}
         monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.0)
         monkeypatch.setattr(conditional_write, "EXCLUSIVE_S", 0.0)
-        finish, statuses = StreamedUpload.finish, []
+        admit, statuses = conditional_write.PromisedWrite.admit, []
 
-        def finish_after_competitor(*arguments, **options):
+        def admit_before_competitor(self):
+            attempt = admit(self)
+            monkeypatch.setattr(conditional_write.PromisedWrite, "admit", admit)
             nodes.refuses = lambda kind, node, environ: (kind, node, environ.get(POLICY)) == ("object", 0, "0")
             statuses.append(nodes.proxy().put(PATH, condition, body=b"competitor").status)
-            return finish(*arguments, **options)
+            return attempt
 
-        monkeypatch.setattr(StreamedUpload, "finish", finish_after_competitor)
+        monkeypatch.setattr(conditional_write.PromisedWrite, "admit", admit_before_competitor)
         statuses.append(first.put(PATH, condition, body=bytes(100_000)).status)
-        assert statuses == [201, 503]
+        assert statuses in ([201, 412], [201, 503])
+        assert first.get(PATH).body == b"competitor"

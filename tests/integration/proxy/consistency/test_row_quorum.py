@@ -5,12 +5,19 @@ import time
 
 import pytest
 
+from tests.support.packed import write_only_files
 from tests.support.storage_nodes import STRONG, StorageNodes
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
 
 CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 LARGE = b"x" * 100_000
+
+
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """These tests exchange or inspect the objects of a running server."""
+    write_only_files(monkeypatch)
 
 
 @pytest.fixture

@@ -253,7 +253,7 @@ def test_a_version_that_meets_its_id_on_one_drive_removes_both_writes(tmp_path, 
         return handle(self, request)
 
     monkeypatch.setattr(PutHandler, "__call__", after_another_write)
-    with StorageNodes(tmp_path, 4, scheme=scheme, post_quorum_timeout="20") as nodes:
+    with StorageNodes(tmp_path, 4, scheme=scheme, post_quorum_timeout="20").decline_write_channels() as nodes:
         s3 = S3Site(nodes.proxy())
         bucket = s3.bucket()
         assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200

@@ -9,6 +9,7 @@ from objstore.core.version_names import follow_up_timestamp
 from objstore.proxy.read import object_quorum
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from tests.support.http import wait_until
+from tests.support.packed import write_only_files
 from tests.support.storage_nodes import PATIENT, STRONG, Away, StorageNodes
 
 pytestmark = pytest.mark.usefixtures("low_threshold")
@@ -17,9 +18,15 @@ PATH = "/v1/AUTH_a/c/o"
 SIZES = pytest.mark.parametrize("size", [3, 100_000], ids=["small", "large"])
 
 
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """These tests exchange or inspect the objects of a running server."""
+    write_only_files(monkeypatch)
+
+
 @pytest.fixture
 def nodes(tmp_path):
-    with StorageNodes(tmp_path, nodes=4, **STRONG) as running:
+    with StorageNodes(tmp_path, nodes=4, **STRONG).decline_write_channels() as running:
         running.proxy().put("/v1/AUTH_a/c")
         yield running
 

@@ -5,9 +5,16 @@ from contextlib import ExitStack
 import pytest
 
 from objstore.proxy.handlers import object_change, object_write
+from tests.support.packed import write_only_files
 from tests.support.storage_nodes import Away, StorageNodes
 
 PATH = "/v1/AUTH_a/c/o"
+
+
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """These tests exchange or inspect the objects of a running server."""
+    write_only_files(monkeypatch)
 
 
 def fall_behind_a_post(nodes, proxy, monkeypatch, lagging, is_last):
