@@ -243,7 +243,7 @@ class StoredUpload:
         """
         names: set[str] = set()
         found = self.parts.listed(after, most, names)
-        # With strong consistency, a marker is listed before the part that it announces is written.
+        # A marker is listed before the record drops the announcements that it replaces.
         is_unmarked = not found or (len(found) < most and replaced_marker_name(self.id) not in names)
         is_marked = not is_unmarked and self._has_replaced_marker()
         suspects = self._suspects(found, (self.open_record() or {}) if record is None else record, is_marked=is_marked)

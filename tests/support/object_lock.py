@@ -76,13 +76,11 @@ class LockedBucket:
 
 
 class NodesWithClocks(StorageNodes):
-    """ahead_days: How far the Date of each node's responses is ahead, by node number.
-    hidden_headers: The response headers that the servers leave out, as those of an earlier release do.
-    """
+    """ahead_days: How far the Date of each node's responses is ahead, by node number."""
 
     def __init__(self, directory, **settings):
         super().__init__(directory, consistency="strong", **settings)
-        self.ahead_days, self.hidden_headers = {}, set()
+        self.ahead_days = {}
 
     def let_days_pass(self, days):
         self.ahead_days = dict.fromkeys(range(self.node_count), days)
@@ -91,8 +89,7 @@ class NodesWithClocks(StorageNodes):
         def dated(environ, start_response):
             def start(status, headers, *rest):
                 date = formatdate(time.time() + self.ahead_days.get(node, 0) * DAY_S, usegmt=True)
-                shown = [pair for pair in headers if pair[0].lower() not in self.hidden_headers]
-                return start_response(status, [*shown, ("Date", date)], *rest)
+                return start_response(status, [*headers, ("Date", date)], *rest)
 
             return app(environ, start if environ["REQUEST_METHOD"] == "OPTIONS" else start_response)
 

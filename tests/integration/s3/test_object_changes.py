@@ -27,7 +27,7 @@ def s3(request, tmp_path_factory):
 
 
 def after_the_read(s3, action):
-    """Runs an action when the next change of tags has read the object, before it posts or reads the object's link."""
+    """Runs an action when the next change of tags has read the object, before it posts."""
 
     def fault(environ):
         if environ["REQUEST_METHOD"] == "POST" or "symlink=get" in environ["QUERY_STRING"]:
@@ -168,11 +168,11 @@ def test_continuous_changes_of_tags_do_not_starve_an_upload(s3):
     bucket = versioned_bucket(s3)
     s3("PUT", bucket, "k", body=b"old")
 
-    def tag_before_each_link(environ):
+    def tag_before_each_put(environ):
         if environ["REQUEST_METHOD"] == "PUT" and environ["PATH_INFO"].endswith(f"/{bucket}/k"):
             assert s3("PUT", bucket, "k", query={"tagging": ""}, body=TAGS).status == 200
 
-    s3.swift.faults.append(tag_before_each_link)
+    s3.swift.faults.append(tag_before_each_put)
     status = s3("PUT", bucket, "k", body=b"new").status
     s3.swift.faults.clear()
     assert (status, s3("GET", bucket, "k").body) == (200, b"new")
@@ -185,11 +185,11 @@ def test_continuous_posts_of_the_swift_api_do_not_starve_a_versioned_write(s3, m
     path = f"/v1/AUTH_a/{bucket}/k"
     s3("PUT", bucket, "k", body=b"old")
 
-    def post_before_each_change_of_the_link(environ):
+    def post_before_each_write(environ):
         if environ["REQUEST_METHOD"] == method and environ["PATH_INFO"] == path:
             assert s3.swift.post(path, {"x-object-meta-a": "b"}).status == 202
 
-    s3.swift.faults.append(post_before_each_change_of_the_link)
+    s3.swift.faults.append(post_before_each_write)
     status = s3(method, bucket, "k", body=b"new" if method == "PUT" else b"").status
     s3.swift.faults.clear()
     found = s3("GET", bucket, "k")

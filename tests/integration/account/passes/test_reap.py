@@ -101,9 +101,6 @@ class World:
         drives = [DriveObjects(drive, policy) for root in roots for drive in root.glob("sd*") for policy in (0, 2)]
         return [body for drive in drives for place in drive.all() if (body := drive.body(*place)) is not None]
 
-    def data_files(self):
-        return [path for path in self.nodes.directory.rglob("*.data")]
-
 
 @pytest.fixture
 def world(tmp_path):
