@@ -62,7 +62,7 @@ def put_marker(account: Account, path: str, headers: Mapping[str, str] | None = 
 def remove_version(account: Account, container: str, key: str, version_id: str, *, is_objstore: bool = False) -> None:
     """Deletes a version, and makes the previous one current, which the Swift API does not do by itself.
 
-    is_objstore: The store is known to be objstore, in whose native format restoring a version adds a copy of it.
+    is_objstore: The store is known to be objstore, in which restoring a version adds a copy of it.
     """
     path, query, also = f"/{container}/{key}", {"version-id": version_id}, (HTTPStatus.NOT_FOUND,)
     left = next(

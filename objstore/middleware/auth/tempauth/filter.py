@@ -82,7 +82,7 @@ _CACHED_TOKENS = 4096
 _ACCESS_KEYS_CACHED = 1024
 _RETRY_AFTER_S = 5
 _OF_IAM = ".iam"
-"""The account and the user in the token of an IAM access key. Swift's proxies and earlier releases grant it nothing."""
+"""The account and the user in the token of an IAM access key."""
 
 
 @dataclass(frozen=True, slots=True)
