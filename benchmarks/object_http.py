@@ -30,7 +30,7 @@ from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.runtime.checksum import crc32c, crc_text
 from objstore.runtime.green import spawn
 from objstore.wire import object_put, staging
-from tests.support.identities import OPEN
+from tests.support.identities import OPEN, use_in_all_threads
 
 SMALL_BYTES, TIMEOUT_S = 4096, 5.0
 SMALL, LARGE = os.urandom(SMALL_BYTES), os.urandom(1 << 20) * 64
@@ -225,4 +225,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    use_in_all_threads(OPEN)
     main()
