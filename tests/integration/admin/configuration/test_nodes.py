@@ -10,7 +10,6 @@ from objstore.admin.configuration.node_files import NodeFiles
 from objstore.admin.users.operations import LocalUsers
 from objstore.admin.users.removals import retire_removed
 from objstore.admin.users.user_file import NewUser, UserError, UserFile
-from objstore.cluster.agent import app
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
@@ -277,12 +276,10 @@ def test_without_the_register_a_setting_is_refused_and_a_removal_is_published_la
 
 
 @pytest.mark.long
-def test_without_the_register_edits_reach_the_other_nodes_but_undo_no_removal(make, monkeypatch):
+def test_without_the_register_edits_reach_the_other_nodes_but_undo_no_removal(make):
     nodes = make(3)
     first, _, third = nodes.all
     nodes.poll(*nodes.all)
-    for route in "/v1/users", "/v1/access-keys", "/v1/token-key":
-        monkeypatch.delitem(app.ROUTES, ("PUT", route))
     nodes.run(first, "user", "add", "a:bob", "--key", "k")
     third.stop()
     nodes.run(first, "user", "remove", "a:bob")

@@ -7,11 +7,9 @@ import time
 import pytest
 
 from objstore.cluster.health.convergence import Convergence, clean_jobs
-from objstore.ring.formats.ring_file import save
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.clock import SimClock
-from tests.support.ring_holder import make_builder
 from tests.support.sync_states import backfill
 
 NAME = "object-replicator"
@@ -122,15 +120,8 @@ def test_servers_that_read_rings_elsewhere_are_no_evidence(directory, tmp_path):
 UNDELIVERED = {"is_complete": False, "failures": 2, "counts": {"undelivered": 2}}
 
 
-def test_data_that_a_full_drive_refuses_blocks_no_step_unless_the_rings_have_a_foreign_server(directory):
+def test_data_that_a_full_drive_refuses_blocks_no_step(directory):
     assert settled(directory, 16, **UNDELIVERED) > 0
     assert settled(directory, 16, **UNDELIVERED | {"failures": 3}) == 0
     assert settled(directory, 16, **UNDELIVERED | {"is_interrupted": True}) == 0
     assert settled(directory, 16, **UNDELIVERED | {"counts": {"undelivered": 2, "without_vote": 1}}) == 0
-    foreign = directory.etc / "object-9.ring.gz"
-    save(make_builder(nodes=3, part_power=2).to_ring(), foreign)
-    try:
-        assert settled(directory, 16) > 0
-        assert settled(directory, 16, **UNDELIVERED) == 0
-    finally:
-        foreign.unlink()

@@ -191,13 +191,13 @@ def test_paused_steps_wait(local):
     assert local.steps.text().startswith("paused")
 
 
-def test_a_node_whose_servers_are_no_more_described_here_holds_a_step_up_for_min_part_hours(local):
+def test_a_node_whose_servers_are_no_more_described_here_holds_a_step_up(local):
     shutil.rmtree(local.directory.etc / "n4")
     local.settle()
     assert not local.steps.go_on()
     assert "(not a member)" in local.steps.text()
     local.clock.advance(3600)
-    assert local.steps.go_on()
+    assert not local.steps.go_on()
 
 
 def test_where_nothing_is_to_follow_one_small_file_is_read(local):

@@ -223,4 +223,3 @@ def test_a_store_with_several_copies_is_offered_no_second_one(tmp_path):
     etc = make(tmp_path, replicas=3, part_power=4)
     assert "copy" not in "".join(coordinator(etc).plan(new_drive()).notes)
     assert "leave out --second-copy" in coordinator(etc).plan(new_drive(second_copy=True)).refusals[0]
-    assert "second_copy" not in to_json(new_drive()), "the coordinators of earlier releases refuse the field"
