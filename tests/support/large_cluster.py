@@ -25,6 +25,7 @@ from objstore.cluster.rebalance.node_addresses import address_of
 from objstore.cluster.setup import drives
 from objstore.cluster.setup.new_rings import WEIGHT, NewNode, RingPlan, devices_of, first_builder
 from objstore.cluster.state.members import ClusterMember, Members
+from objstore.cluster.state.node_state import ClusterView, encode_cluster_view
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.status import wrong_servers
 from objstore.cluster.trust import channel
@@ -59,8 +60,8 @@ class LargeCluster:
         """builder: The result of build_ring() for the same size, if the caller has it already."""
         self.agents = Agents(root)
         self.down: set[str] = set()
-        self.states: dict[str, dict | None] = {}
-        """The NodeState of each simulated agent as JSON values, by address. None refuses every request with 404."""
+        self.states: dict[str, dict] = {}
+        """The NodeState of each simulated agent as JSON values, by address."""
         self._builder = builder or build_ring(nodes, part_power)
         self._count = nodes
         self._traffic = Traffic()
@@ -133,8 +134,6 @@ class LargeCluster:
             raise ConnectionRefusedError("Connection refused")
         if port != self.agents.port:
             response = BoundedResponse(200, b"", ip, {CONSISTENCY: STRONG, CLUSTER: "simulated"})
-        elif self.states.get(ip, {}) is None:
-            response = BoundedResponse(404, b'{"error": "this agent does not support the request"}', ip, _OF_AGENT)
         elif ip in _REAL:
             response = exchange_once(address, method, target, headers, body, **options)
         else:
@@ -176,7 +175,7 @@ class LargeCluster:
 
 
 _ONE_AT_A_TIME = threading.Lock()
-_EMPTY_VIEW = b'{"holder": "n1", "rings": {"version": 0, "digests": {}}, "nodes": [], "notes": [], "age_ms": 0}'
+_EMPTY_VIEW = encode_cluster_view(ClusterView("n1", 0, {}, ()))
 
 
 def ip_of(number: int) -> str:

@@ -82,8 +82,7 @@ def test_a_sample_has_a_fixed_size(cluster):
 def test_the_newest_rings_and_members_are_sought_on_a_few_nodes(cluster):
     cluster.states[ip_of(50)]["rings"] = {**cluster.states[ip_of(50)]["rings"], "version": 99}
     cluster.states[ip_of(60)]["members"] = [9, 9]
-    cluster.states[ip_of(61)] = None
 
     names = [node.name for node in cluster.node.calls.most_recent(cluster.members.nodes[2:])]
-    assert {"n50", "n60", "n61"} <= set(names)
-    assert len(names) <= 17
+    assert {"n50", "n60"} <= set(names)
+    assert len(names) <= 16

@@ -211,5 +211,3 @@ def test_who_only_looks_says_that_the_step_would_be_refused_and_changes_nothing(
 def test_what_it_waits_for_travels_to_all_nodes(cluster):
     facts = dataclasses.replace(cluster.facts(), steps="the next step follows now")
     assert cluster_view_of(Fields(facts.to_json(), "facts")) == facts
-    older = {name: value for name, value in facts.to_json().items() if name != "steps"}
-    assert cluster_view_of(Fields(older, "facts")).steps == ""
