@@ -102,7 +102,7 @@ def test_the_server_sends_one_request_to_each_replica(world):
     assert world.requests() == (3, 0)
 
 
-def test_servers_without_batches_get_single_reports(world, monkeypatch):
+def test_single_reports_follow_a_batch_that_has_failed(world, monkeypatch):
     monkeypatch.setattr(account_update, "MANY", "UNKNOWN")
     assert make_runner(world.updater).run_once().counts == {"asked": 3, "success": 3}
     assert world.is_reported() and world.requests() == (0, 9)
