@@ -195,6 +195,7 @@ def test_a_lost_register_is_rebuilt_from_the_root(bucket, step_count):
 @pytest.mark.long
 def test_a_change_continues_while_a_write_of_the_map_is_in_doubt_and_a_node_is_down(tmp_path, monkeypatch):
     with StorageNodes(tmp_path, nodes=3, error_suppression_limit="1000") as nodes:
+        nodes.decline_write_channels()
         with closing(Bucket(nodes)) as bucket:
             bucket.put(numbered(4))
             bucket.world.begin(ROOT, ["o001"])
