@@ -76,5 +76,5 @@ def test_an_upload_whose_promises_have_expired_does_not_succeed_beside_its_compe
 
         monkeypatch.setattr(conditional_write.PromisedWrite, "admit", admit_before_competitor)
         statuses.append(first.put(PATH, condition, body=bytes(100_000)).status)
-        assert statuses in ([201, 412], [201, 503])
+        assert statuses == [201, 503]
         assert first.get(PATH).body == b"competitor"
