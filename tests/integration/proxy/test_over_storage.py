@@ -247,7 +247,8 @@ def test_newest_asks_every_replica(nodes, container):
     assert len(nodes.asked("object", "GET")) == before + 3
 
 
-def test_objects_of_another_policy_go_by_its_ring(nodes, proxy):
+def test_objects_of_another_policy_go_by_its_ring(fragile):
+    nodes, proxy = fragile, fragile.proxy(**PATIENT)
     proxy.put("/v1/AUTH_a/tin", {"X-Storage-Policy": "Silver"})
     before = len(nodes.asked("object", "PUT"))
     assert proxy.put("/v1/AUTH_a/tin/o", body=b"x").status == 201
@@ -270,9 +271,9 @@ def test_an_internal_client_may_dictate_the_timestamp(proxy, container):
 
 def test_an_older_put_is_accepted_and_changes_nothing(proxy, container):
     proxy.put(f"{container}/o", body=b"new")
-    for body, etag in ((b"old", hashlib.md5(b"old").hexdigest()), (BIG, None)):  # None: the body has not been read.
+    for body in (b"old", BIG):
         answer = proxy.put(f"{container}/o", {"X-Timestamp": "1500000000.00000"}, body=body)
-        assert (answer.status, answer.headers.get("etag")) == (202, etag)
+        assert (answer.status, answer.headers.get("etag")) == (202, hashlib.md5(body).hexdigest())
         assert answer.headers["last-modified"] == "Fri, 14 Jul 2017 02:40:00 GMT"
     assert proxy.get(f"{container}/o").body == b"new"
 

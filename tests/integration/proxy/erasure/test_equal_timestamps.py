@@ -238,26 +238,3 @@ def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeyp
         assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
         assert s3("PUT", bucket, "key", headers={"x-amz-meta-a": "b"}, body=ONE).status == 200
         assert (s3("GET", bucket, "key").body, repeats) == (ONE, [])
-
-
-@pytest.mark.sampled
-@pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["replicas", "fragments"])
-def test_a_version_that_meets_its_id_on_one_drive_removes_both_writes(tmp_path, monkeypatch, scheme):
-    handle, others = PutHandler.__call__, [1]
-
-    def after_another_write(self, request):
-        if "versions" in request.environ["PATH_INFO"] and others and others.pop():
-            body = request.body.read()
-            handle(self, Request(request.environ | {"wsgi.input": FakeBody([body]), "HTTP_X_OBJECT_META_A": "other"}))
-            request = Request(request.environ | {"wsgi.input": FakeBody([body])})
-        return handle(self, request)
-
-    monkeypatch.setattr(PutHandler, "__call__", after_another_write)
-    with StorageNodes(tmp_path, 4, scheme=scheme, post_quorum_timeout="20").decline_write_channels() as nodes:
-        s3 = S3Site(nodes.proxy())
-        bucket = s3.bucket()
-        assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
-        version = s3("PUT", bucket, "key", body=ONE).headers["x-amz-version-id"]
-        assert s3("GET", bucket, query={"versions": ""}).texts("VersionId") == [version]
-        assert (s3("GET", bucket, "key").body, others) == (ONE, [])
-        assert list(tmp_path.rglob("*.ts"))

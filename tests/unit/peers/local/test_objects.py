@@ -265,7 +265,7 @@ def test_a_name_is_reported_as_unknown_only_if_every_replica_is_local_and_lacks_
     servers, nodes, local = copies
     request = BackendRequest("HEAD", "/0/a/c/new", [])
     assert local.agreed(nodes, 2, request) is None
-    if make_node is packing_node:  # Without a log, the kernel must have cached the missing name.
+    if make_node is ObjectNode:  # Without a log, the kernel must have cached the missing name.
         assert local.agreed(nodes[:2], 1, request)[1].head.status == 404
     assert servers[1].put("/sdb1/0/a/c/new", b"body").status == 201
     assert local.agreed(nodes[:2], 1, request) is None
