@@ -24,7 +24,9 @@ class RefusalLog:
         """Logs the first refusal of an address in each period, and counts the others."""
         if monotonic() - self._period_s >= LOG_EVERY_S:
             if self._unlogged_count:
-                self._logger.warning("further %ss were refused and not logged count=%d", self._subject, self._unlogged_count)
+                self._logger.warning(
+                    "further %ss were refused and not logged count=%d", self._subject, self._unlogged_count
+                )
             self._period_s, self._logged, self._unlogged_count = monotonic(), set(), 0
         if address in self._logged or len(self._logged) >= _LOGGED_MAX:
             self._unlogged_count += 1
