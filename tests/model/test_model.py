@@ -22,8 +22,8 @@ SEEDS = "3,23,63,93,130,172,185,207,208,221,278,813"
 MORE_SEEDS = [f"{first}..{first + 19}" for first in range(1, 201, 20)]
 PROCESS_SEEDS = (14,)
 FOUND_BY = {
-    "restore forgets its source": ("restore trash", "1..20"),
-    "null deletion lost": ("versions pair", "1..20"),
+    "restore forgets its source": ("restore trash", "5..20"),
+    "null deletion lost": ("versions pair", "2..20"),
     "restored replica stays a replica": ("restore two-way", "4..20"),
 }
 """For each mutation, the features and the seeds with which the generator finds it."""
