@@ -97,7 +97,6 @@ def test_the_disks_of_two_nodes_are_swapped(scene, cluster):
     for _ in range(2):
         scene.round()
     plan, _ = accept_all_losses(cluster.directory.etc)
-    print("PLAN", plan, list(cluster.directory.root.glob("cache/*/votes*")))
     assert not any(each["account"] or each["bucket"] or each["key"] for each in plan), plan
     scene.heal()
 
