@@ -20,6 +20,7 @@ OPTIONAL_RESPONSE_HEADERS: Mapping[str, str] = {
     "content-type": "of an answer without a body",
     "x-trans-id": "echoed by some refusals only",
     "allow": "RFC 9110 wants it in every 405; the reference leaves it out there",
+    "x-backend-durable-timestamp": "our proxy does not read it",
     "x-objstore-later": "tells our proxy of a later change that stays in effect; the reference ignores it",
     "x-backend-objstore-primaries": "tells our proxy whose answers count; the reference hides it from clients",
     "x-objstore-consistency": "tells objstore status that this server takes part in majorities",
