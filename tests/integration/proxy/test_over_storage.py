@@ -11,12 +11,19 @@ from objstore.http.wsgi.environ import ACL, AUTHORIZE, BEFORE_COMMIT, NEVER_EXPI
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.runtime import green
+from tests.support.packed import write_only_files
 from tests.support.pipeline import make_environ
 from tests.support.storage_nodes import StorageNodes, eventually, forget_settings
 
 BIG = bytes(range(251)) * 5000
 FAST = {"post_quorum_timeout": "0.05", "lend_timeout": "0.1", "concurrency_timeout": "0.05", "conn_timeout": "0.2"}
 FAST |= {"recoverable_node_timeout": "0.2", "node_timeout": "2"}
+
+
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """Some of these tests look at the data files, or damage them."""
+    write_only_files(monkeypatch)
 
 
 @pytest.fixture(scope="module")
@@ -240,7 +247,8 @@ def test_newest_asks_every_replica(nodes, container):
     assert len(nodes.asked("object", "GET")) == before + 3
 
 
-def test_objects_of_another_policy_go_by_its_ring(nodes, proxy):
+def test_objects_of_another_policy_go_by_its_ring(fragile):
+    nodes, proxy = fragile, fragile.proxy(**PATIENT)
     proxy.put("/v1/AUTH_a/tin", {"X-Storage-Policy": "Silver"})
     before = len(nodes.asked("object", "PUT"))
     assert proxy.put("/v1/AUTH_a/tin/o", body=b"x").status == 201
@@ -263,9 +271,9 @@ def test_an_internal_client_may_dictate_the_timestamp(proxy, container):
 
 def test_an_older_put_is_accepted_and_changes_nothing(proxy, container):
     proxy.put(f"{container}/o", body=b"new")
-    for body, etag in ((b"old", hashlib.md5(b"old").hexdigest()), (BIG, None)):  # None: the body has not been read.
+    for body in (b"old", BIG):
         answer = proxy.put(f"{container}/o", {"X-Timestamp": "1500000000.00000"}, body=body)
-        assert (answer.status, answer.headers.get("etag")) == (202, etag)
+        assert (answer.status, answer.headers.get("etag")) == (202, hashlib.md5(body).hexdigest())
         assert answer.headers["last-modified"] == "Fri, 14 Jul 2017 02:40:00 GMT"
     assert proxy.get(f"{container}/o").body == b"new"
 
@@ -652,7 +660,7 @@ def test_a_get_resumes_from_another_replica_when_its_server_dies_in_mid_body(fra
 
 
 def test_a_get_is_cut_when_its_server_finds_the_object_corrupt(fragile, monkeypatch):
-    """Swift and earlier releases find damage only after they have sent it, and do not claim otherwise."""
+    """Without block checksums, a server finds damage only after it has sent it, and does not claim otherwise."""
     from objstore.proxy.read.object_body import BodyLost
 
     monkeypatch.setattr("objstore.object.response_body.StoredResponseBody.is_verified", False)

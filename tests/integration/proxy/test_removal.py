@@ -20,7 +20,9 @@ from tests.integration.account.passes.test_reap import World
 from tests.integration.account.passes.test_uploads import reap
 from tests.integration.container.passes.test_reconcile import Misplacement
 from tests.integration.object.passes.test_expire import Expiry
+from tests.support.drive_objects import DriveObjects
 from tests.support.object_filters import FilteredClient
+from tests.support.packed import write_only_files
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import Away, StorageNodes
@@ -32,6 +34,12 @@ KEEP = {"x-object-meta-keep": "yes"}
 JSON = {"accept": "application/json"}
 OBJECTION = "This object is kept."
 VERSIONING = "<VersioningConfiguration><Status>{}</Status></VersioningConfiguration>"
+
+
+@pytest.fixture(autouse=True)
+def objects_are_files(monkeypatch):
+    """These tests exchange or inspect the objects of a running server."""
+    write_only_files(monkeypatch)
 
 
 class KeepMarked:
@@ -64,7 +72,7 @@ def rule():
 def nodes(tmp_path_factory):
     directory = tmp_path_factory.mktemp("removal")
     write_realms(directory)
-    with StorageNodes(directory, consistency="strong") as running:
+    with StorageNodes(directory, consistency="strong").decline_write_channels() as running:
         yield running
 
 
@@ -275,10 +283,10 @@ def test_the_expirer_keeps_the_object_and_its_entry(tmp_path, rule):
         assert expiry.run() == {"protected": 1, "success": 1}
         rule.seen.clear()
         assert expiry.run() == {"protected": 1} and len(rule.seen) == 1
-        assert len(expiry.entries()) == 1 and len(expiry.data_files()) == 3
+        assert len(expiry.entries()) == 1 and len(expiry.stored()) == 3
         rule.lift()
         assert expiry.run() == {"success": 1}
-        assert expiry.entries() == expiry.data_files() == []
+        assert expiry.entries() == expiry.stored() == []
 
 
 @pytest.mark.long
@@ -293,7 +301,8 @@ def test_the_expirer_keeps_a_protected_part_that_was_queued_for_deletion(tmp_pat
         assert s3("DELETE", "c", "k").status == 204
         expiry.wait_for_queue(2)
         assert expiry.run() == {"protected": 1, "success": 1}
-        assert [path.read_bytes() for path in expiry.data_files()] == [b"kept part"] * 3
+        drives = (DriveObjects(nodes.device_root(node) / f"sd{node}", 0) for node in range(nodes.node_count))
+        assert [body for drive in drives for body in drive.bodies()] == [b"kept part"] * 3
 
 
 def test_an_object_that_has_expired_is_still_protected(nodes, bucket, rule):
@@ -318,9 +327,9 @@ def test_the_account_reaper_keeps_the_object_and_its_container(tmp_path, rule):
         world.delete_account()
         counts = world.reap()
         assert (counts["objects_deleted"], counts["objects_remaining"], counts["containers_remaining"]) == (1, 1, 1)
-        assert world.listings("c") == [["kept"]] * 3 and len(world.data_files()) == 3
+        assert world.listings("c") == [["kept"]] * 3 and len(world.bodies()) == 3
         rule.lift()
-        assert world.reap()["containers_deleted"] == 1 and world.data_files() == []
+        assert world.reap()["containers_deleted"] == 1 and world.bodies() == []
 
 
 def test_the_account_reaper_keeps_the_parts_of_a_protected_object(tmp_path, rule):
@@ -334,13 +343,13 @@ def test_the_account_reaper_keeps_the_parts_of_a_protected_object(tmp_path, rule
         upload = Upload(s3, bucket, headers={"x-amz-meta-keep": "yes"})
         upload.put(1, b"part")
         assert upload.complete().status == 200
-        before = sorted(world.data_files())
+        before = sorted(world.bodies())
         world.delete_account()
-        assert world.reap()["containers_remaining"] == 2 and sorted(world.data_files()) == before
+        assert world.reap()["containers_remaining"] == 2 and sorted(world.bodies()) == before
         rule.lift()
         world.reap()  # The parts are deleted by the first job that finds the bucket gone.
         world.reap()
-        assert world.data_files() == []
+        assert world.bodies() == []
 
 
 def test_the_upload_reaper_keeps_the_upload(nodes, s3, bucket, rule):
