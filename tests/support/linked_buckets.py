@@ -206,7 +206,9 @@ class _Planted(NamedTuple):
     id: str
     at: Timestamp
     written: Timestamp
-    seen: tuple | None
+    seen: tuple | None = None
+    etag: str | None = None
+    size: str | None = None
 
 
 class LinkedBucket(VersionedBucket):
@@ -240,18 +242,18 @@ class LinkedBucket(VersionedBucket):
         """`stored` has further headers of the planted version."""
         if self.links is None:
             return super().put(key, body, headers)
-        return self.plant(key, lambda: VersionedBucket.put(self, key, body, headers), headers, stored=stored)
+        return self.plant(key, lambda: VersionedBucket.put(self, key, body, headers), stored=stored)
 
-    def plant(self, key, write, read_with=(), *, stored=(), is_by_swift=False):
+    def plant(self, key, write, *, stored=(), is_by_swift=False):
         """Makes the object that write() stores a version, or the null version while versioning is suspended."""
         self._keep_plain(key, is_by_swift)
         write()
         if self.is_suspended:
             self._remove_null(key)
             return self._note_plain(key)
-        seen = self._seen(key, read_with)
+        seen = self._seen(key)
         at = self.links.add_version(text_of(key), stored)
-        return self._note(key, _Planted(at.normal, at, at, seen))
+        return self._note(key, _Planted(at.normal, at, at, *seen))
 
     def delete(self, key, version=None):
         if self.links is None:
@@ -263,7 +265,7 @@ class LinkedBucket(VersionedBucket):
         if self.is_suspended:
             self._remove_null(key)
         at = self.links.add_marker(text_of(key), is_null=self.is_suspended)
-        return self._note(key, _Planted(NULL if self.is_suspended else at.normal, at, at, None))
+        return self._note(key, _Planted(NULL if self.is_suspended else at.normal, at, at))
 
     def point_at(self, key, version):
         self._current[key] = self._named(key, version)
@@ -277,8 +279,7 @@ class LinkedBucket(VersionedBucket):
     def restore(self, key, version):
         source = self._named(key, version)
         at = self.links.restore(text_of(key), source.at)
-        status, headers, body = source.seen
-        return self._note(key, _Planted(at.normal, at, at, (status, headers | {"last-modified": at.http_date}, body)))
+        return self._note(key, _with_id(source, at))
 
     def snapshot(self, name):
         self._snapshots[name] = self._states()
@@ -299,12 +300,11 @@ class LinkedBucket(VersionedBucket):
             name, history, current = text_of(key), self._history[key], self._current[key]
             for each in history:
                 is_latest = "" if key.startswith("hidden") else str(each is history[0]).lower()
-                etag = each.seen and each.seen[1].get("etag")
-                versions.append((name, each.id, is_latest, etag, f"{each.written.isoformat[:19]}.000Z"))
+                versions.append((name, each.id, is_latest, each.etag, f"{each.written.isoformat[:19]}.000Z"))
                 shown[name, each.id] = _response(each, 405)
             shown[name, None] = (404, {}, b"") if current is None else _response(current, 404)
             if current is not None and current.seen:
-                objects.append((name, current.seen[1].get("etag"), str(len(current.seen[2]))))
+                objects.append((name, current.etag, current.size))
         return versions, objects, shown
 
     def _states(self):
@@ -328,9 +328,11 @@ class LinkedBucket(VersionedBucket):
                 pins[text_of(key)] = KeyPins(tuple(changes))
         self.links.add_snapshots(SnapshotCatalog(len(snapshots), now.ticks, tuple(snapshots)), pins)
 
-    def _seen(self, key, headers=()):
-        keys = {name: value for name, value in dict(headers).items() if "customer" in name}
-        return shown_of(self("GET", key, "", keys))
+    def _seen(self, key):
+        """Returns the response to the GET of a plain object, its ETag and its size."""
+        if (reply := self("GET", key)).status == 200:
+            return shown_of(reply), reply.headers["etag"], str(len(reply.body))
+        return shown_of(reply), *next(row[1:] for row in self.objects() if row[0] == text_of(key))  # It needs a key.
 
     def _note(self, key, version):
         self._history[key].insert(0, version)
@@ -340,7 +342,7 @@ class LinkedBucket(VersionedBucket):
     def _note_plain(self, key):
         found = self.links.store.head(self.links.path(text_of(key)))
         self._plain.add(key)
-        return self._note(key, _Planted(NULL, None, written_time(found.headers), self._seen(key)))
+        return self._note(key, _Planted(NULL, None, written_time(found.headers), *self._seen(key)))
 
     def _keep_plain(self, key, is_by_swift=False):
         """An object that the Swift API replaces gets an id. For S3, it stays the null version."""
@@ -348,7 +350,7 @@ class LinkedBucket(VersionedBucket):
             self._plain.remove(key)
             at = self.links.keep(text_of(key), is_null=not is_by_swift)
             old = self._history[key].pop(0)._replace(at=at)
-            self._note(key, old._replace(id=at.normal, written=at) if is_by_swift else old)
+            self._note(key, _with_id(old, at) if is_by_swift else old)
 
     def _remove_null(self, key):
         for each in [each for each in self._history[key] if each.id == NULL]:
@@ -398,6 +400,12 @@ class LinkedBucket(VersionedBucket):
         info = container_info.decode(204, self.swift("HEAD").headers)
         has_links = self.old_names() is not None or any("%00versions" in row.get("symlink_path", "") for row in rows)
         return info.has_versions and not (has_links or needs_conversion(info))
+
+
+def _with_id(version, at):
+    status, headers, body = version.seen
+    seen = status, headers | {"last-modified": http_date(int(at.seconds))}, body
+    return version._replace(id=at.normal, at=at, written=at, seen=seen)
 
 
 def _response(version, marker_status):

@@ -35,9 +35,11 @@ def test_every_kind_of_version_stays_as_it_was(s3):
     before, ids, old_count = bucket.expected(), bucket.planted_ids(), len(bucket.old_names())
     assert bucket.upgrade() == {}
     assert bucket.is_upgraded()
-    assert bucket.observed() == before
+    listed, objects, shown = bucket.observed()
+    assert (listed, objects) == before[:2]
+    assert shown == before[2]
     assert bucket.read_by_swift(ids) == ids
-    assert sum(versions for versions, _ in bucket.progress) == old_count
+    assert sum(each for each, _ in bucket.progress) == old_count
     assert sum(size for _, size in bucket.progress) > 140_000
     assert (bucket.upgrade(), bucket.progress) == ({}, [])
 
