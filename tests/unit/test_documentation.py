@@ -10,6 +10,15 @@ from tests.support.prose import PAGES, ROOT, wrapped
 
 OPERATIONS = ROOT / "doc" / "operations"
 LINK = re.compile(r"\]\(([^)#:]+)(?:#[^)]*)?\)")
+ABOUT_RELEASES = ("CHANGELOG.md", "doc/operations/upgrade.md", "doc/reference/commands.md", "doc/evidence.md")
+"""The commands include `objstore upgrade`, and the evidence names the upgrades that were tested."""
+FOR_DEVELOPERS = ("doc/architecture.md", "doc/changing.md", "doc/testing.md", "doc/decisions/", "doc/formats/")
+USER_PAGES = [page for page in PAGES if not str(page.relative_to(ROOT)).startswith(ABOUT_RELEASES + FOR_DEVELOPERS)]
+EARLIER_RELEASE = re.compile(
+    r"\b(?:earlier|earliest|older|previous) (?:release|cluster)|\breleases? (?:before |up to |since )?0\.\d"
+    r"|stored_format|\bformat \d|native format|Swift's format|engine `?files",
+    re.IGNORECASE,
+)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -79,6 +88,15 @@ def test_no_source_outside_of_the_repository_is_cited_by_a_number():
     ]
     texts = [path for path in texts if path.suffix in {".md", ".py", ".toml", ".conf"} and path != Path(__file__)]
     assert not [f"{path.relative_to(ROOT)}: {found[0]}" for path in texts if (found := cited.search(path.read_text()))]
+
+
+def test_only_the_changelog_and_the_page_about_upgrades_tell_users_of_earlier_releases():
+    assert len(USER_PAGES) > 50
+    assert not [
+        f"{page.relative_to(ROOT)}: {found}"
+        for page in USER_PAGES
+        for found in EARLIER_RELEASE.findall(" ".join(page.read_text().split()))
+    ]
 
 
 def test_the_first_page_for_operators_names_all_others():
