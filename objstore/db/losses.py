@@ -17,7 +17,7 @@ from objstore.db import metadata as meta
 from objstore.db.account import broker as account
 from objstore.db.connection import read_transaction
 from objstore.db.container import broker as container
-from objstore.db.container import shards
+from objstore.db.container import shards, stat_changes
 from objstore.db.damage import Loss, MarkerTimes
 from objstore.db.database import Database
 from objstore.db.database_writer import LOCK_TIMEOUT_S
@@ -116,8 +116,7 @@ def look(database: Database) -> FirstLook:
     """Performs the first step of inspect(). Unlike the other functions, it runs in a native thread."""
     shared, location, verified = database.shared, database.location, database.verified
     signature = None
-    is_verified = verified is not None and _signature(verified[0]) == verified
-    if not is_verified and (shared.creates_copies or second_copy.exists(location)):
+    if verified is None or _signature(verified[0]) != verified:
         if (path := location.current()) is not None:
             signature = _signature(path)
         elif second_copy.has_vanished(location) or shared.unbuilt.is_older_than_copy(location):
@@ -226,7 +225,9 @@ def _initialize(connection: Connection, datadir: str, saved: SavedSettings, new_
     if datadir == ACCOUNTS:
         account.initialize(connection, saved.account, put, created, new_id, {})
     else:
-        container.initialize(connection, saved.account, saved.container, put, created, saved.policy_index, new_id, {})
+        stat_changes.initialize(
+            connection, saved.account, saved.container, put, created, saved.policy_index, new_id, {}
+        )
     _merge(connection, datadir, saved)
     table = "account_stat" if datadir == ACCOUNTS else "container_info"
     connection.execute(f"UPDATE {table} SET status_changed_at = ?", (saved.status_changed_at,))

@@ -27,10 +27,6 @@ Strong consistency adds:
                                                      (consistency/times.py).
     < X-Objstore-Reopened: yes                     with 409: the container was reopened after a DELETE's Closed-At
     < PUT, DELETE: X-Objstore-Listed (update_targets.py), and no 404 for a missing account
-
-A row or a shard range creates its container if that is in a system account, or if the request has
-
-    > X-Backend-Auto-Create: true
 """
 
 from collections.abc import Mapping
@@ -62,7 +58,7 @@ _CONFIRMED_SUFFIX = f"_{_CONFIRMED_OFFSET:016x}"
 def confirmed(deleted_at: Timestamp) -> Timestamp:
     """Returns the timestamp of the DELETE that confirms a deletion. No row revives the container afterwards.
 
-    The mark is part of the timestamp, so that servers of all releases store and replicate it.
+    The mark is part of the timestamp, so that it is stored and replicated with the deletion.
     """
     return Timestamp(deleted_at.ticks, _CONFIRMED_OFFSET)
 
@@ -91,7 +87,3 @@ def keeps_timestamp(header: Header) -> bool:
 
 def is_final(header: Header) -> bool:
     return is_true(header(_FINAL))
-
-
-def may_create(header: Header) -> bool:
-    return is_true(header("x-backend-auto-create"))

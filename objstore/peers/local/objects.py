@@ -57,7 +57,6 @@ from objstore.storage.engine import (
     CRC_HEADER,
     ETAG,
     Absent,
-    CachedKeyReader,
     StoredObject,
 )
 from objstore.storage.engines import local_readers_for
@@ -68,7 +67,7 @@ from objstore.wire.consistency.times import TIMES
 from objstore.wire.entries import ENTRIES_BELOW, KEY_HEAD, is_agreed_head
 from objstore.wire.fragments import OBJECT_RANGE, PREFERENCES
 from objstore.wire.identity import cluster_id
-from objstore.wire.object_read import CHANGED, DURABLE, WRITTEN, add_timestamps, not_found_headers
+from objstore.wire.object_read import CHANGED, WRITTEN, add_timestamps, not_found_headers
 from objstore.wire.request import POLICY_INDEX
 
 BODY_BYTES_AT_MOST = 1 << 16
@@ -232,9 +231,9 @@ class LocalObjects:
         self, drive: LocalDrive, null: ObjectAddress, method: str, opens_files: bool, wanted: str
     ) -> _Found | None:
         """Works like _read_checked() for the latest entry of a key, given the address of its null entry."""
-        reader: CachedKeyReader = drive.reader  # type: ignore[assignment]  # The first check finds any other reader.
+        reader = drive.reader
         try:
-            if not (hasattr(reader, "latest_entry") and drive.is_in_sync(null)):
+            if not (drive.is_in_sync(null)):
                 return None
             generation = reader.generation
             latest, stored = reader.latest_entry(null, method != TIMES)
@@ -331,11 +330,8 @@ def _policy_of_plain(request: BackendRequest) -> int | None:
     return policy_index if request.method in _READS else None
 
 
-def object_headers(stored: StoredObject, *, is_for_swift: bool = True) -> dict[str, str]:
-    """Returns the headers of a GET or HEAD response for an object, without Content-Length.
-
-    is_for_swift: The receiver may be Swift, which needs the versions of fragments in its own form.
-    """
+def object_headers(stored: StoredObject) -> dict[str, str]:
+    """Returns the headers of a GET or HEAD response for an object, without Content-Length."""
     headers = dict(stored.headers)
     headers.pop(CRC_HEADER, None)
     headers.pop(CONTENT_LENGTH, None)
@@ -343,9 +339,8 @@ def object_headers(stored: StoredObject, *, is_for_swift: bool = True) -> dict[s
     headers[ETAG] = f'"{stored.etag}"'
     add_timestamps(headers, stored.timestamp, stored.data_timestamp)
     if stored.versions is not None:
-        del headers[DURABLE]
         headers.pop(CRC_ETAG, None)
-        headers |= (stored.versions.swift_headers() if is_for_swift else {}) | stored.versions.headers()
+        headers |= stored.versions.headers()
     return headers
 
 
@@ -358,6 +353,6 @@ def _found(stored: StoredObject, with_body: bool) -> LocalResponse | None:
         if cached is None or (stored.body.fd is not None and crc32c(cached) != stored.crc32c):
             return None
         body = cached
-    headers = object_headers(stored, is_for_swift=False)
+    headers = object_headers(stored)
     headers[CONTENT_LENGTH] = str(stored.size)
     return LocalResponse(ResponseHead(HTTPStatus.OK, "", headers, len(body), False, True), body)

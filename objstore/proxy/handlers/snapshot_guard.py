@@ -6,12 +6,10 @@ The proxy calls it for each single write, so it also binds the daemons whose pip
 from functools import lru_cache
 
 from objstore.authz.request_parser import visible_container
-from objstore.authz.snapshot_checks import plain_refusal
 from objstore.core.entries import key_of
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.snapshots import catalog_of, is_plain_state
-from objstore.core.version_names import parse_version_name
+from objstore.core.snapshots import catalog_of
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.object_access.bound import BoundStore
@@ -30,24 +28,18 @@ class SnapshotGuard:
         self._first_seen_s = lru_cache(maxsize=1024)(lambda *snapshot: store.clock.monotonic())
 
     def before_change(self, environ: Environ, name: ClientPath, info: ContainerInfo) -> Response | None:
-        """Pins the key before a PUT or DELETE of it, or a DELETE of one of its versions. Returns a refusal or None."""
-        key, catalog = name, catalog_of(info.sysmeta)
-        if (bucket := visible_container(name.container or "")) != name.container:
-            version = parse_version_name(name.obj or "")
-            if version is None or environ["REQUEST_METHOD"] == "PUT":
-                return None
-            key = name._replace(container=bucket, obj=version[0])
-        elif info.has_entries:
-            key = name._replace(obj=key_of(name.obj or ""))
+        """Pins the key before a PUT or DELETE of it, or of one of its entries. Returns a refusal or None."""
+        bucket, catalog = name.container or "", catalog_of(info.sysmeta)
+        if visible_container(bucket) != bucket:
+            return None  # Snapshots do not cover hidden containers.
+        key = name._replace(obj=key_of(name.obj or ""))
         latest = catalog.snapshots[-1]
         if not latest.is_ready:
             # Another proxy could otherwise put a write that follows this one into the snapshot.
             known_s = self._first_seen_s(name.account, bucket, latest) + LEASE_S
             green.sleep(max(0.0, known_s - self._store.clock.monotonic()))
         try:
-            pins = pin(BoundStore(self._store, environ), key, catalog, latest.epoch)
+            pin(BoundStore(self._store, environ), key, catalog, latest.epoch)
         except OperationRefused as refused:
             return refused.response
-        if key is name and any(is_plain_state(state) for _, state in pins.pins):
-            return plain_refusal(environ, (name.account or "", bucket, name.obj or ""), info, unless_copied=True)
         return None

@@ -13,14 +13,14 @@ from tests.support.moves import MoveWorld
 from tests.support.object_lock import versioning
 from tests.support.replicas import ReplicaBucket, site_with_own_secrets
 from tests.support.s3_site import S3Site
-from tests.support.storage_nodes import PACKED, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 IMPORTED = {ORIGINAL_TIME: "1000000000"}
 
 
 @pytest.fixture(scope="module", params=[None, ErasureScheme(2, 1)], ids=["replicas", "fragments"])
 def nodes(request, tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=request.param, silver_engine=PACKED) as running:
+    with StorageNodes(tmp_path_factory.mktemp("nodes"), scheme=request.param) as running:
         yield running
 
 

@@ -20,15 +20,7 @@ from objstore.s3.operations import buckets
 from tests.support.object_lock import versioning
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import Upload
-from tests.support.storage_nodes import StorageNodes, eventually
-
-pytestmark = pytest.mark.both_formats
-
-
-@pytest.fixture(scope="module")
-def nodes(tmp_path_factory, stored_format):
-    with StorageNodes(tmp_path_factory.mktemp("nodes"), stored_format=stored_format) as running:
-        yield running
+from tests.support.storage_nodes import eventually
 
 
 def create(s3, bucket, kind):
