@@ -5,7 +5,6 @@ files and reloads (node/opening.py). Every function may raise ChangeRefused, Con
 """
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from objstore.admin import journal
 from objstore.admin.supervisor import SupervisorRequestFailed, reload_and_wait, request_supervisor
@@ -93,7 +92,6 @@ def open_stopped(directory: ClusterDirectory, opening: Opening) -> None:
 
 
 def _require_key(directory: ClusterDirectory) -> None:
-    traffic = read_settings(directory)
-    if not traffic.mode.requires_key:
+    if not read_settings(directory).mode.requires_key:
         admin = TrafficAdmin(directory)
-        admin.change(admin.read(), replace(traffic, mode=TrafficMode.AUTHENTICATED), lambda stage: None)
+        admin.change(admin.read(), TrafficMode.AUTHENTICATED, lambda stage: None)

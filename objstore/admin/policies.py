@@ -210,7 +210,7 @@ class PolicyAdmin:
             {
                 name: f"it lacks the policy {policy.name}"
                 for name, own in found.states.items()
-                if policy.index not in own.stages
+                if policy.index not in own.policies
             }
         )
         return policy

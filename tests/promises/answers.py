@@ -119,7 +119,7 @@ def unlike(cluster: Cluster, recorded: Iterable[tuple[Question, Reply]]) -> list
 
 
 def in_native_format(recorded: list[tuple[Question, Reply]]) -> list[tuple[Question, Reply]]:
-    """Leaves out what the conversion of versions changes, according to doc/s3-versions.md."""
+    """Leaves out what the conversion of versions changes, according to doc/operations/upgrade.md."""
     accounts = {asked.target.split("/")[2] for asked, reply in recorded if "x-versions-enabled" in reply.headers}
 
     def changes(asked: Question, reply: Reply, name: str) -> bool:

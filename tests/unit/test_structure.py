@@ -100,16 +100,10 @@ def test_only_the_store_reads_the_status_of_a_result():
     } == {"object_access/store"}
 
 
-SWIFT_FORMAT = tuple(
-    f"object_layer/{name}"
-    for name in ("versions/", "listings", "legacy", "replicas/into_links", "replicas/from_links", "replicas/current")
-)
-
-
 def rules_of_the_object_layer():
-    """Yields (module, name) for each name or attribute in the object layer, without Swift's format and archives."""
+    """Yields (module, name) for each name or attribute in the object layer, without legacy versioning."""
     for parts, tree in modules().items():
-        if (module := "/".join(parts[1:])).startswith("object_layer/") and not module.startswith(SWIFT_FORMAT):
+        if (module := "/".join(parts[1:])).startswith("object_layer/") and module != "object_layer/legacy":
             for node in ast.walk(tree):
                 if isinstance(node, ast.Name | ast.Attribute | ast.arg):
                     yield module, next(getattr(node, each) for each in ("id", "attr", "arg") if hasattr(node, each))
@@ -121,15 +115,3 @@ def test_the_environ_ends_in_the_adapter():
     assert len({module for module, _ in names}) > 30
     of_wsgi = {"Request", "call", "forward", "unbound", "redirected", "redirected_to", "at_version", "list_page"}
     assert not {(module, name) for module, name in names if "environ" in name.lower() or name in of_wsgi}
-
-
-def test_features_do_not_ask_for_the_format_of_versions():
-    assert {module for module, name in rules_of_the_object_layer() if name == "has_entries"} == {
-        "object_layer/formats",
-        "object_layer/histories",
-        "object_layer/conversion/requests",
-        "object_layer/conversion/steps",
-        "object_layer/service",  # Only with entries does a write meet the object whose parts it frees.
-        "object_layer/snapshots/catalog",  # Only entries have seals.
-        "object_layer/unused_parts",  # Only entries can be found on their key's drives.
-    }

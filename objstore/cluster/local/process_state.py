@@ -7,13 +7,14 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.ini_editor import read_text
 from objstore.cluster.local.traffic_settings import replace_swift_conf
 from objstore.cluster.strict_json import Fields
-from objstore.config.cluster import FILE_NAME
+from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.core.errors import DomainError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import control
 
 _START = "start it with:"
 _PROCESSES_MAX = 100_000
+_POLICIES_MAX = 10_000
 
 
 class ReloadRefused(DomainError):
@@ -22,10 +23,13 @@ class ReloadRefused(DomainError):
 
 @dataclass(frozen=True, slots=True)
 class ProcessState:
-    """pids: The running servers and daemons. obstacle: Why they cannot be reloaded now, or ""."""
+    """pids: The running servers and daemons. obstacle: Why they cannot be reloaded now, or "".
+    policies: The indexes of the policies in swift.conf.
+    """
 
-    pids: frozenset[int] = frozenset()
-    obstacle: str = ""
+    pids: frozenset[int]
+    obstacle: str
+    policies: frozenset[int]
 
     @property
     def is_stopped(self) -> bool:
@@ -34,24 +38,27 @@ class ProcessState:
 
     def to_json(self) -> bytes:
         processes = [{"pid": pid} for pid in sorted(self.pids)]
-        return json.dumps({"processes": processes, "obstacle": self.obstacle}).encode()
+        policies = [{"index": index} for index in sorted(self.policies)]
+        return json.dumps({"processes": processes, "obstacle": self.obstacle, "policies": policies}).encode()
 
 
 def state_of(body: bytes) -> ProcessState:
     """Parses the output of ProcessState.to_json(). Raises BadFields."""
     fields = Fields.parse(body, "processes")
     pids = frozenset(row.number("pid") for row in fields.objects("processes", _PROCESSES_MAX))
-    return ProcessState(pids, fields.text("obstacle"))
+    policies = frozenset(row.number("index") for row in fields.objects("policies", _POLICIES_MAX))
+    return ProcessState(pids, fields.text("obstacle"), policies)
 
 
 def read_state(directory: ClusterDirectory) -> ProcessState:
-    """Raises OSError."""
+    """Raises ConfigError or OSError."""
+    policies = frozenset(policy.index for policy in load_cluster(directory.etc).policies)
     try:
         status = control.send_command(directory.run, {"do": "status"})
     except control.NotRunning:
-        return ProcessState(obstacle=f"not running; {_START} objstore up {directory.root}")
+        return ProcessState(frozenset(), f"not running; {_START} objstore up {directory.root}", policies)
     pids = frozenset(row["pid"] for row in status["processes"] if row["pid"] and row["role"] != "supervisor")
-    return ProcessState(pids, _obstacle(status))
+    return ProcessState(pids, _obstacle(status), policies)
 
 
 def reload_with(directory: ClusterDirectory, text: str, fs: Fs) -> None:
