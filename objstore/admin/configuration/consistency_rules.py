@@ -6,8 +6,8 @@ buckets together with storage classes or a second site. The functions raise Doma
 
 from collections.abc import Mapping
 
-from objstore.admin.native_buckets import ConsistencyNeeded, listed, native_buckets, needs_strong_consistency
 from objstore.admin.reports.stored_totals import local_drives
+from objstore.admin.versioned_buckets import ConsistencyNeeded, listed, needs_strong_consistency, versioned_buckets
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import OWN_SECTION, load_cluster
@@ -45,10 +45,10 @@ def check_tolerated(directory: ClusterDirectory, change: str) -> None:
             return
     cluster = load_cluster(directory.etc)
     if SiteFile(directory.etc).current().role or cluster.policies.by_class:
-        if native_buckets(cluster):
+        if versioned_buckets(cluster):
             feature = "storage classes, which need" if cluster.policies.by_class else "a second site, which needs"
             raise ConsistencyNeeded(f"{change} is not possible: the cluster has {feature} strong consistency")
-    elif buckets := native_buckets(cluster, where=needs_strong_consistency):
+    elif buckets := versioned_buckets(cluster, where=needs_strong_consistency):
         raise ConsistencyNeeded(
             f"{change} is not possible while buckets have object lock or snapshots, or are being moved: "
             f"{listed(buckets)}; these features need strong consistency"

@@ -20,8 +20,8 @@ from objstore.admin.configuration.mistyped_values import expectation_for
 from objstore.admin.configuration.node_files import LATEST_CHANGE, NodeFiles
 from objstore.admin.configuration.replica import Changes, NodeReply, locked_replica, self_correcting, send_to_others
 from objstore.admin.fan_out import query_other_nodes
-from objstore.admin.native_buckets import ConsistencyNeeded
 from objstore.admin.reloads import THIS_MACHINE
+from objstore.admin.versioned_buckets import ConsistencyNeeded
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S
 from objstore.cluster.configuration.agreement import AGREED

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from objstore.admin.configuration import consistency_rules
-from objstore.admin.native_buckets import ConsistencyNeeded, NativeBucket
 from objstore.admin.reports.stored_totals import local_drives
+from objstore.admin.versioned_buckets import BucketWithEntries, ConsistencyNeeded
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
 from objstore.config.site import ACTIVE, SitePairing
@@ -36,10 +36,10 @@ def test_a_cluster_that_has_never_had_a_bucket_can_leave_strong_consistency(root
     ],
 )
 def test_only_the_features_that_need_strong_consistency_keep_it(root, monkeypatch, sysmeta, feature, refusal):
-    def native_buckets(cluster, *, where=lambda _: True):
-        return [NativeBucket("AUTH_a", "bucket")] * where(SimpleNamespace(sysmeta=sysmeta, metadata={}))
+    def versioned_buckets(cluster, *, where=lambda _: True):
+        return [BucketWithEntries("AUTH_a", "bucket")] * where(SimpleNamespace(sysmeta=sysmeta, metadata={}))
 
-    monkeypatch.setattr(consistency_rules, "native_buckets", native_buckets)
+    monkeypatch.setattr(consistency_rules, "versioned_buckets", versioned_buckets)
     (local_drives(ClusterDirectory(root), "container")[0] / "containers" / "1").mkdir(parents=True)
     if feature == "site":
         monkeypatch.setattr(consistency_rules.SiteFile, "current", lambda _: SitePairing(role=ACTIVE))

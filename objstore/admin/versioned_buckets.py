@@ -31,7 +31,7 @@ class ConsistencyNeeded(DomainError):
     """Some buckets would not tolerate a change, or the buckets cannot be examined."""
 
 
-class NativeBucket(NamedTuple):
+class BucketWithEntries(NamedTuple):
     """A bucket that has entries."""
 
     account: str
@@ -42,7 +42,9 @@ class NativeBucket(NamedTuple):
         return text if text.isprintable() else repr(text)
 
 
-def native_buckets(cluster: Cluster, *, where: Callable[[ListingState], bool] = lambda _: True) -> list[NativeBucket]:
+def versioned_buckets(
+    cluster: Cluster, *, where: Callable[[ListingState], bool] = lambda _: True
+) -> list[BucketWithEntries]:
     """Returns the buckets that have entries and meet a further condition.
 
     Raises RingFileError, and ConsistencyNeeded if the drives that do not respond could hide one.
@@ -52,7 +54,7 @@ def native_buckets(cluster: Cluster, *, where: Callable[[ListingState], bool] = 
         with calling_as(identity_of(cluster)):
             drives = ClusterDrives(cluster, {}, {})
             with closing(drives.client):
-                found = list(filter(where, _native_listings(drives)))
+                found = list(filter(where, _versioned_listings(drives)))
         if _lacks_majority(drives):
             label, reason = min(drives.silent.items())
             raise ConsistencyNeeded(
@@ -61,7 +63,7 @@ def native_buckets(cluster: Cluster, *, where: Callable[[ListingState], bool] = 
             )
         return found
 
-    return [NativeBucket(*each.path.split("/", 1)) for each in green.in_hub(search)]
+    return [BucketWithEntries(*each.path.split("/", 1)) for each in green.in_hub(search)]
 
 
 def needs_strong_consistency(listing: ListingState) -> bool:
@@ -70,12 +72,12 @@ def needs_strong_consistency(listing: ListingState) -> bool:
     return info.has_object_lock or info.has_snapshots or info.is_moving
 
 
-def listed(buckets: Sequence[NativeBucket]) -> str:
+def listed(buckets: Sequence[BucketWithEntries]) -> str:
     more = f" and {len(buckets) - _NAMED_AT_MOST} more" if len(buckets) > _NAMED_AT_MOST else ""
     return ", ".join(map(str, buckets[:_NAMED_AT_MOST])) + more
 
 
-def _native_listings(drives: ClusterDrives) -> Iterator[ListingState]:
+def _versioned_listings(drives: ClusterDrives) -> Iterator[ListingState]:
     """Any replica makes a bucket a candidate. The merged metadata of all replicas decides."""
     every, candidates = drives.of_ring(CONTAINER_RING), set[str]()
 
