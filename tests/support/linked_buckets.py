@@ -371,7 +371,7 @@ class LinkedBucket(VersionedBucket):
         return {each.key: each.reason for each in kept}
 
     def versions(self, query=""):
-        """Only links made a version of a key without a current one the latest (doc/s3-versions.md)."""
+        """Only links made a version of a key without a current one the latest (doc/operations/upgrade.md)."""
         found = super().versions(query)
         return [(key, id_, "" if key.startswith("hidden") else latest, *rest) for key, id_, latest, *rest in found]
 
