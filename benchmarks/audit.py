@@ -19,9 +19,9 @@ from typing import TextIO
 
 from benchmarks.cpu import cpu_s
 from benchmarks.fill import Contents, fill
-from objstore.daemon import recon
-from objstore.daemon.audit_cycle import CYCLE_SHARE
-from objstore.daemon.audit_record import DAY_S, verification_of
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.audit_cycle import CYCLE_SHARE
+from objstore.backend.daemon.audit_record import DAY_S, verification_of
 from tests.support.cluster import Cluster, like_a_newcomers, objstore
 
 _POLL_S = 1.0

@@ -27,7 +27,6 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 from pathlib import Path
 
-from objstore.config.cluster import Cluster, load_cluster
 from objstore.container.app import make_app
 from objstore.container.settings import ContainerServerSettings
 from objstore.core.hashing import HashSecrets
@@ -38,6 +37,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import Cluster, load_cluster
 from tests.support import identities
 from tests.support.cluster import like_a_newcomers
 from tests.support.tracing import prepare_for_tracing

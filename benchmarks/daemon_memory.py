@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import TextIO
 
 from benchmarks.idle import pss_mb
-from objstore.config.factories import DAEMON_GROUP, installed
-from objstore.daemon import recon
-from objstore.daemon.recon import DAEMONS
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.recon import DAEMONS
+from objstore.runtime.config.factories import DAEMON_GROUP, installed
 from tests.support.cluster import Cluster, like_a_newcomers, until
 
 BUDGET = 1.05

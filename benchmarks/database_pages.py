@@ -10,10 +10,10 @@ from objstore.container.template import ContainerTemplate
 from objstore.core.listing import Selection
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
-from objstore.db.container.broker import KIND, ContainerBroker
-from objstore.db.database import Databases
-from objstore.db.rows import merge_object_rows
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.db.container.broker import KIND, ContainerBroker
+from objstore.storage.db.database import Databases
+from objstore.storage.db.rows import merge_object_rows
 
 NOW = Timestamp.parse("1700000000.00000")
 BATCHES, BATCH_ROWS = 100, 500

@@ -28,9 +28,9 @@ from typing import TextIO
 from benchmarks.beside import BUCKET, CASES, CPU, LARGE_BYTES, LATENCY, REST_S, USER, Api, Server, own_cluster, s3
 from benchmarks.footprint import disk_bytes
 from benchmarks.load import MIB, LoadError, run
-from objstore.config.cluster import load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import Cluster
 
 GIB = 1024 * MIB

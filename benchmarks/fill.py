@@ -20,30 +20,30 @@ from itertools import islice
 from pathlib import Path
 
 from objstore.cluster.directory import DEVICE, ClusterDirectory
-from objstore.config.cluster import load_cluster
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
-from objstore.db import on_disk
-from objstore.db.account import broker
-from objstore.db.connection import connect
-from objstore.db.container import broker as container
-from objstore.db.container import stat_changes
-from objstore.db.kind import DatabaseKind
-from objstore.db.location import Location
-from objstore.db.merge import ContainerRow
-from objstore.db.rows import merge_container_rows, merge_object_rows
-from objstore.db.sync_points import INCOMING, max_row, raise_sync_points
 from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.part_powers import part_powers
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.change_tokens import STABLE_AFTER_S
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
 from objstore.storage.address import ObjectAddress
+from objstore.storage.db import on_disk
+from objstore.storage.db.account import broker
+from objstore.storage.db.connection import connect
+from objstore.storage.db.container import broker as container
+from objstore.storage.db.container import stat_changes
+from objstore.storage.db.kind import DatabaseKind
+from objstore.storage.db.location import Location
+from objstore.storage.db.merge import ContainerRow
+from objstore.storage.db.rows import merge_container_rows, merge_object_rows
+from objstore.storage.db.sync_points import INCOMING, max_row, raise_sync_points
 from objstore.storage.engine import Engine
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.partitions import PartitionDirectories

@@ -24,8 +24,8 @@ from pathlib import Path
 
 from benchmarks.cpu import cpu_s
 from benchmarks.fill import Contents, fill
+from objstore.backend.daemon import recon
 from objstore.cluster.directory import DEVICE, ClusterDirectory
-from objstore.daemon import recon
 from objstore.runtime.process import control
 
 BUDGET_MB = 700

@@ -32,12 +32,12 @@ from typing import TextIO
 
 from benchmarks.cpu import cpu_with_children_s, stolen_s
 from benchmarks.footprint import memory_bytes
-from objstore.daemon.database_auditor import key_if_large, note_pass
-from objstore.db.connection import chexor_all, connect
-from objstore.db.live_copy import LARGE_BYTES
-from objstore.db.maintenance.check import names_in
-from objstore.db.replication.inbound import assign_new_id
-from objstore.db.sync_points import raise_sync_points
+from objstore.backend.daemon.database_auditor import key_if_large, note_pass
+from objstore.storage.db.connection import chexor_all, connect
+from objstore.storage.db.live_copy import LARGE_BYTES
+from objstore.storage.db.maintenance.check import names_in
+from objstore.storage.db.replication.inbound import assign_new_id
+from objstore.storage.db.sync_points import raise_sync_points
 from tests.support.cluster import Cluster, like_a_newcomers, until
 from tests.support.databases import merge_pending_rows
 

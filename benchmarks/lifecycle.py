@@ -22,11 +22,11 @@ from pathlib import Path
 from typing import TextIO
 
 from benchmarks.cpu import by_role
+from objstore.backend.daemon import recon
 from objstore.core.entries import entry_name
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
-from objstore.daemon import recon
-from objstore.db.rows import merge_object_rows
+from objstore.storage.db.rows import merge_object_rows
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster

@@ -43,13 +43,13 @@ from typing import Any, TextIO
 from benchmarks import load
 from benchmarks.cpu import by_role, cpu_s
 from benchmarks.fill import ACCOUNT, Contents, container_name, fill, policy_engine
+from objstore.backend.consistency.sync_state import SyncStateStore
+from objstore.backend.daemon import recon
 from objstore.cluster.directory import DEVICE
-from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import SyncStateStore
-from objstore.daemon import recon
 from objstore.replication.backfill import RING_KNOWN_S
 from objstore.ring.formats.ring_file import load as load_ring
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from tests.support.cluster import Cluster, like_a_newcomers, until

@@ -21,8 +21,8 @@ from typing import Any, TextIO
 from objstore.http.server.listener import Server
 from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
-from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
 from objstore.object.app import app_factory
+from objstore.proxy.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
 from tests.support import identities
 from tests.support.http import RawClient, running_server
 from tests.support.storage_nodes import StorageNodes

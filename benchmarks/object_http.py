@@ -23,13 +23,13 @@ from pathlib import Path
 
 from benchmarks.object_server import Bench
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire import object_put, staging
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.protocol.framing import chunk_head
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.runtime.checksum import crc32c, crc_text
 from objstore.runtime.green import spawn
-from objstore.wire import object_put, staging
 from tests.support.identities import OPEN, use_in_all_threads
 
 SMALL_BYTES, TIMEOUT_S = 4096, 5.0

@@ -20,17 +20,17 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
-from objstore.config.cluster import Cluster
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.container_update import ContainerUpdate
 from objstore.http.wsgi.dispatch import BackendApp
 from objstore.object.app import build
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.container_updates import UpdateDelivery
 from objstore.object.updates.delivery import ContainerReplica
-from objstore.wire.container_update import ContainerUpdate
+from objstore.runtime.config.cluster import Cluster
 from tests.support import identities
 from tests.support.tracing import prepare_for_tracing
 

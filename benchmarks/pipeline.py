@@ -11,31 +11,31 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from objstore.cache.memory import MemoryCache
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.limits import Limits
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, ExchangeOutcome, WSGIApp
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import BytesInput
-from objstore.middleware.auth.tempauth.filter import Tempauth
-from objstore.middleware.auth.tempauth.settings import TempauthSettings
-from objstore.middleware.cache import Cache
-from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
-from objstore.middleware.encryption.filter import Encryption
-from objstore.middleware.encryption.keymaster import Keymaster
-from objstore.middleware.encryption.keyring import Keyring
-from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
-from objstore.middleware.listing_formats import ListingFormats
-from objstore.middleware.monitoring.healthcheck import Healthcheck, HealthcheckSettings
-from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
-from objstore.middleware.objects.copy import CopyFilter
-from objstore.middleware.objects.dlo import Dlo, DloSettings
-from objstore.middleware.objects.slo.filter import Slo
-from objstore.middleware.objects.slo.settings import SloSettings
-from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
-from objstore.middleware.objects.versioning.filter import VersionedWrites
-from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.proxy.middleware.auth.tempauth.filter import Tempauth
+from objstore.proxy.middleware.auth.tempauth.settings import TempauthSettings
+from objstore.proxy.middleware.cache import Cache
+from objstore.proxy.middleware.catch_errors import CatchErrors, CatchErrorsSettings
+from objstore.proxy.middleware.encryption.filter import Encryption
+from objstore.proxy.middleware.encryption.keymaster import Keymaster
+from objstore.proxy.middleware.encryption.keyring import Keyring
+from objstore.proxy.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
+from objstore.proxy.middleware.listing_formats import ListingFormats
+from objstore.proxy.middleware.monitoring.healthcheck import Healthcheck, HealthcheckSettings
+from objstore.proxy.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
+from objstore.proxy.middleware.objects.copy import CopyFilter
+from objstore.proxy.middleware.objects.dlo import Dlo, DloSettings
+from objstore.proxy.middleware.objects.slo.filter import Slo
+from objstore.proxy.middleware.objects.slo.settings import SloSettings
+from objstore.proxy.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.proxy.middleware.objects.versioning.filter import VersionedWrites
+from objstore.proxy.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.runtime.cache.memory import MemoryCache
 
 HEADERS = [
     ("Content-Type", "application/octet-stream"),

@@ -31,11 +31,11 @@ from typing import TextIO
 
 from benchmarks.cpu import cpu_s
 from benchmarks.fill import HastyFs
-from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
 from objstore.storage.packed.engine import PackedEngine

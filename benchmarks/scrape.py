@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import TextIO
 
 from benchmarks.fill import Contents, fill
-from objstore.config.cluster import load_cluster
-from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.proxy.middleware.monitoring.metrics import metrics_token
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import Cluster
 
 BUDGET_MS = 5.0

@@ -26,8 +26,8 @@ from typing import TextIO
 
 from benchmarks import load
 from benchmarks.cpu import cpu_s, tree_cpu_s
-from objstore.authz.original_time import ORIGINAL_TIME
 from objstore.core.imported_ids import GIVEN_ID
+from objstore.proxy.authz.original_time import ORIGINAL_TIME
 from tests.s3.client import Client
 from tests.s3.signing import UNSIGNED, Signer
 from tests.support.hard_disks import HardDisk

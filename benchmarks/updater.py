@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import TextIO
 
 from benchmarks.cpu import cpu_s
-from objstore.config.cluster import load_cluster
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.recon import DAEMONS
 from objstore.core.hashing import suffix_of
 from objstore.core.timestamp import Timestamp
-from objstore.daemon import recon
-from objstore.daemon.recon import DAEMONS
+from objstore.runtime.config.cluster import load_cluster
 from objstore.storage.outbox.pending import DeferredUpdate, encode
 from tests.support.cluster import Cluster, like_a_newcomers, until
 

@@ -3,7 +3,7 @@
     python -m benchmarks.upgrade [--scheme 2+2] [--scale 2]
 
 The last release fills four nodes on this machine, with versions as links. Each store has one kind of content, so its
-time beyond that of the empty one gives a rate in migrate/survey.py.
+time beyond that of the empty one gives a rate in migrate/upgrade/survey.py.
 """
 
 import argparse

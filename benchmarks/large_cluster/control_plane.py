@@ -19,7 +19,7 @@ from objstore.cluster.state.node_state import encode_cluster_view
 from objstore.cluster.state.ring_pack import unpacked
 from objstore.cluster.status.report import cluster_status
 from objstore.console.api import cluster as console
-from objstore.middleware.monitoring.node_metrics import NodeMetrics
+from objstore.proxy.middleware.monitoring.node_metrics import NodeMetrics
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.process import control
 from tests.support.horizons import Horizons

@@ -17,16 +17,15 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 from benchmarks.large_cluster.figures import Figures
-from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import SyncStateStore
+from objstore.backend.consistency.sync_state import SyncStateStore
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.object_replication import ReplicateCalls
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.readiness import ReadinessQuestion
 from objstore.http.wsgi.response import Response
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.object_replication import ReplicateCalls
-from objstore.proxy.app import app_factory as proxy_factory
-from objstore.proxy.readiness.service import ClusterReadiness
+from objstore.proxy.server.app import app_factory as proxy_factory
+from objstore.proxy.server.readiness.service import ClusterReadiness
 from objstore.replication.backfill import Backfill
 from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.formats.ring_file import load, load_shared
@@ -34,6 +33,7 @@ from objstore.ring.local import local_devices
 from objstore.ring.lookup import partitions_of
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
 from tests.support.identities import OPEN

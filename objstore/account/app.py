@@ -6,17 +6,17 @@ from functools import partial
 from objstore.account.handlers import change, put, read, replicate
 from objstore.account.service import AccountService
 from objstore.account.settings import AccountServerSettings
-from objstore.config.boot import settings_for, swift_dir_of
-from objstore.config.cluster import Cluster, load_cluster
-from objstore.config.settings import reads
-from objstore.db.account.broker import KIND
-from objstore.dbserver.server import DatabaseServer
+from objstore.backend.dbserver.server import DatabaseServer
+from objstore.backend.inventory.databases import database_check_handler
+from objstore.core.wire import account_update
+from objstore.core.wire.check import CHECK
 from objstore.http.wsgi.dispatch import BackendApp, Handler
-from objstore.inventory.databases import database_check_handler
 from objstore.replication.databases.read_repair import DatabaseRepairHandlers
 from objstore.runtime.clock import Clock, SystemClock
-from objstore.wire import account_update
-from objstore.wire.check import CHECK
+from objstore.runtime.config.boot import settings_for, swift_dir_of
+from objstore.runtime.config.cluster import Cluster, load_cluster
+from objstore.runtime.config.settings import reads
+from objstore.storage.db.account.broker import KIND
 
 logger = logging.getLogger("objstore.account")
 

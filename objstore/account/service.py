@@ -2,13 +2,13 @@
 
 from dataclasses import dataclass
 
+from objstore.backend.dbserver.server import DatabaseServer
 from objstore.core.http import metadata_headers
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
-from objstore.db import metadata as meta
-from objstore.db.account.broker import AccountBroker
-from objstore.dbserver.server import DatabaseServer
 from objstore.http.wsgi.request import Request
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.account.broker import AccountBroker
 
 META_PREFIX = "x-account-meta-"
 KEPT_PREFIXES = (META_PREFIX, "x-account-sysmeta-")

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from objstore.dbserver.settings import DatabaseServerSettings
+from objstore.backend.dbserver.settings import DatabaseServerSettings
 
 
 @dataclass(frozen=True)

@@ -35,10 +35,10 @@ from objstore.cluster.rebalance.node_addresses import devices_of, name_of
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.setup.new_rings import WEIGHT
-from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
 from objstore.ring.groups import group_of
 from objstore.ring.model import Device
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.net.listen import format_address
 
 ACTIONS = ("add", "drain", "replace", "remove", "drain-node", "remove-node", "replicas", "power", "continue")

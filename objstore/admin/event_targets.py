@@ -1,7 +1,7 @@
 """The operator's changes to the targets of events.
 
-Targets are rows in a replicated container (wire/event_queue.py). A change therefore reaches every node, including those
-that are down or join later, and needs only swift.conf, the rings and a quorum of container servers.
+Targets are rows in a replicated container (core/wire/event_queue.py). A change therefore reaches every node, including
+those that are down or join later, and needs only swift.conf, the rings and a quorum of container servers.
 """
 
 import time
@@ -11,22 +11,22 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin.internal_proxy import internal_proxy
-from objstore.config.cluster import load_cluster
-from objstore.container.passes.notify.addresses import TargetAddress, seal, unseal
-from objstore.container.passes.notify.daemon import TAKEOVER_S
-from objstore.container.passes.notify.senders.interface import EventMessage
-from objstore.container.passes.notify.senders.table import sender_for
-from objstore.container.passes.notify.target_changes import store_target
+from objstore.backend.daemon.event_backlogs import IDLE_REPORT_AGE_MAX_S
+from objstore.cluster.event_targets.addresses import TargetAddress, seal, unseal
+from objstore.cluster.event_targets.target_changes import store_target
 from objstore.core.errors import DomainError
 from objstore.core.events.record import probe_message
 from objstore.core.events.targets import DROP, REFUSE, EventTarget, is_target_name
-from objstore.daemon.event_backlogs import IDLE_REPORT_AGE_MAX_S
+from objstore.core.wire.event_queue import DeliveryReport, TargetRegistry
 from objstore.http.wsgi.events import EVENTS, EventService
 from objstore.http.wsgi.internal_client import InternalClient
+from objstore.jobs.notify.daemon import TAKEOVER_S
+from objstore.jobs.notify.senders.interface import EventMessage
+from objstore.jobs.notify.senders.table import sender_for
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.process import shutdown
-from objstore.wire.event_queue import DeliveryReport, TargetRegistry
 
 _TIMEOUT_S = 10.0
 

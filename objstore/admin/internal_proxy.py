@@ -3,10 +3,10 @@
 import logging
 
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import Cluster
 from objstore.http.client.peer_identity import calling_as
-from objstore.proxy.app import ProxyApp, make_services
-from objstore.proxy.settings import ProxySettings
+from objstore.proxy.server.app import ProxyApp, make_services
+from objstore.proxy.server.settings import ProxySettings
+from objstore.runtime.config.cluster import Cluster
 
 _QUIET = logging.Logger("objstore.internal_proxy", logging.CRITICAL)
 """The caller reports the outcome once, instead of each refused connection."""

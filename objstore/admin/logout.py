@@ -1,7 +1,8 @@
 """Ends a session of the browser console on every node, by an entry of the cluster's configuration.
 
 Each node has that configuration in a file, so sessions can be checked while the drives cannot be read, which is when an
-operator needs the console most. A node that has missed a logout catches up before it serves (node/config_follower.py).
+operator needs the console most. A node that has missed a logout catches up before it serves
+(admin/node/config_follower.py).
 
 While the register cannot be written, the entry goes to the nodes directly, and they store it there later. Nothing then
 orders two logouts, so every merge of two configurations keeps those of both (cluster/configuration/document.py).
@@ -12,12 +13,12 @@ from collections.abc import Mapping
 from functools import partial
 
 from objstore.admin.configuration.replica import locked_replica, self_correcting, send_to_others
-from objstore.authz.console_sessions import LOGOUTS_ENTRY, ConsoleSession, LogoutList
 from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S
+from objstore.cluster.configuration.console_sessions import LOGOUTS_ENTRY, ConsoleSession, LogoutList
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
-from objstore.proxy.register import RegisterUnavailable
+from objstore.proxy.server.register import RegisterUnavailable
 
 _AUTHOR = "the console"
 

@@ -1,7 +1,7 @@
 """Opens a single-machine cluster to other machines (cluster/formation/opening.py), whether it is running or stopped.
 
 The servers require the cluster key before they leave loopback. In a running cluster, the supervisor then changes the
-files and reloads (node/opening.py). Every function may raise ChangeRefused, ConfigError, DomainError or OSError.
+files and reloads (admin/node/opening.py). Every function may raise ChangeRefused, ConfigError, DomainError or OSError.
 """
 
 from collections.abc import Iterator
@@ -17,10 +17,10 @@ from objstore.cluster.local.traffic_settings import networks_text, read_settings
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.spreading import REPLICAS
 from objstore.cluster.state.members import is_host_name
-from objstore.config.cluster import load_cluster
 from objstore.core.addresses import is_loopback
 from objstore.core.traffic import TrafficMode
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free

@@ -20,6 +20,7 @@ from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.reloads import ClusterMachines, MachineRequest, refuse
 from objstore.admin.reports.cluster_report import RESPONSE_TIMEOUT_S, validate_report
 from objstore.admin.rings import RingAdmin
+from objstore.backend.consistency.fault_tolerance import database_replicas_for, slots_per_disk
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.ini_editor import read_text
@@ -53,8 +54,6 @@ from objstore.cluster.rebalance.plan import Place
 from objstore.cluster.state.members import NODES_MAX
 from objstore.cluster.status.disks import disks_by_id, disks_in
 from objstore.cluster.strict_json import Fields
-from objstore.config.cluster import FILE_NAME, load_cluster
-from objstore.consistency.fault_tolerance import database_replicas_for, slots_per_disk
 from objstore.core.disks import DriveDisks, disk_groups
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies, Policy
@@ -62,6 +61,7 @@ from objstore.ring.groups import group_of
 from objstore.ring.local import devices_of_server
 from objstore.ring.model import Device, Ring
 from objstore.runtime.concurrency.timed_calls import call_on_drives
+from objstore.runtime.config.cluster import FILE_NAME, load_cluster
 from objstore.runtime.disk.disk_names import drive_disks
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address

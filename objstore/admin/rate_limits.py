@@ -15,7 +15,6 @@ from objstore.admin.users.present_users import PresentUser, present_users
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.errors import ConfigError
 from objstore.core.account_names import full_account, short_account
 from objstore.core.errors import DomainError
 from objstore.core.rate_limits import (
@@ -32,7 +31,8 @@ from objstore.core.rate_limits import (
     user_id_in,
     with_user_id,
 )
-from objstore.middleware.limits.throttle.table import CHECK_INTERVAL_S
+from objstore.proxy.middleware.limits.throttle.table import CHECK_INTERVAL_S
+from objstore.runtime.config.errors import ConfigError
 
 
 def list_limits(directory: ClusterDirectory) -> dict[str, Any]:

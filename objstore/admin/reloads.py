@@ -12,9 +12,9 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.process_state import ProcessState, ReloadRefused, read_state, state_of
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.polling import polls
 

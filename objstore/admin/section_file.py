@@ -10,8 +10,8 @@ from pathlib import Path
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.etc_checksums import require_intact
 from objstore.cluster.ini_editor import IniEditor, read_text, write_text
-from objstore.config.factories import parse_use
-from objstore.config.inifile import IniEntry, read_ini
+from objstore.runtime.config.factories import parse_use
+from objstore.runtime.config.inifile import IniEntry, read_ini
 from objstore.runtime.disk.fs import Fs
 
 _LOCK_S = 10.0

@@ -13,7 +13,6 @@ from objstore.admin.users.present_users import present_users
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.state import members
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.config.cluster import load_cluster
 from objstore.core.policy import Policy
 from objstore.core.rate_limits import BUCKET, USER
 from objstore.core.usage import (
@@ -28,8 +27,9 @@ from objstore.core.usage import (
     split_counted,
     summed,
 )
-from objstore.db.connection import Busy
-from objstore.db.usage_ledger import UsageLedger, UsageRows
+from objstore.runtime.config.cluster import load_cluster
+from objstore.storage.db.connection import Busy
+from objstore.storage.db.usage_ledger import UsageLedger, UsageRows
 
 _REPORTED_MAX = 10_000
 """The most names of each kind that a node reports. Over many days, names can have replaced each other."""

@@ -9,18 +9,18 @@ from typing import NamedTuple
 
 from objstore.admin.check.drives import CONTAINER_RING, ClusterDrives, RingDrive
 from objstore.admin.check.listings import ListingReader, ListingState
+from objstore.backend.consistency.quorum import majority
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import Cluster
-from objstore.consistency.quorum import majority
 from objstore.core.account_names import short_account
 from objstore.core.bucket_move import MOVE_HEADER, parse_move
 from objstore.core.entries import HAS_ENTRIES, may_have_entries
 from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo
+from objstore.core.wire.check import CheckOperation, DatabaseDescription
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
 from objstore.runtime import green
-from objstore.wire.check import CheckOperation, DatabaseDescription
+from objstore.runtime.config.cluster import Cluster
 
 _DATABASES_AT_ONCE = 500
 _NAMED_AT_MOST = 10

@@ -12,12 +12,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TextIO
 
+from objstore.admin.node import agent
+from objstore.admin.node.secret_files import repair_modes
 from objstore.cli.cluster.arguments import directory_of
 from objstore.cli.terminal import CommandError, Terminal, run_command
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
 from objstore.cluster.local.missing_addresses import missing_addresses
-from objstore.node import agent
-from objstore.node.secret_files import repair_modes
 from objstore.runtime.process import current
 from objstore.runtime.process.supervisor import AddressNotUp, CannotStart, Supervisor, SupervisorOptions
 from objstore.runtime.process.worker import EX_TEMPFAIL, Program

@@ -4,10 +4,10 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
+from objstore.admin.node.durable_changes import changes_on_drives
 from objstore.cli.terminal import FAILED, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery.etc_files import NotCopied
-from objstore.node.durable_changes import changes_on_drives
 from objstore.runtime.disk import presence
 from objstore.runtime.process import control, lock
 from objstore.runtime.process.current import acting_as

@@ -6,7 +6,7 @@ supervisor restarts those that die, and --once returns when all have finished.
 The command is meant for a service manager. It logs to standard error (or log_file) and sends READY=1, STOPPING=1,
 RELOADING=1 and WATCHDOG=1 to systemd. SIGHUP rereads the file and swift.conf, and a new process replaces the old one.
 SIGTERM stops everything within two seconds. Running jobs are interrupted after one second, which every job must
-tolerate (daemon/pass_.py).
+tolerate (backend/daemon/pass_.py).
 """
 
 import argparse
@@ -20,16 +20,16 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
 
+from objstore.admin.node.daemons import DaemonPlan, plans, role_of, run_once, serve, shares
+from objstore.admin.node.serve import open_log, priority_of
+from objstore.backend.daemon.pass_ import FAILURES, PassReport, PassScope
+from objstore.backend.daemon.worker_share import WorkerShare
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal, run_command
 from objstore.cluster.local.servers import read_server
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
-from objstore.daemon.pass_ import FAILURES, PassReport, PassScope
-from objstore.daemon.worker_share import WorkerShare
-from objstore.migrate.machine import refuse_old_drives
-from objstore.node.daemons import DaemonPlan, plans, role_of, run_once, serve, shares
-from objstore.node.serve import open_log, priority_of
+from objstore.migrate.upgrade.machine import refuse_old_drives
 from objstore.runtime import green
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.process import current
 from objstore.runtime.process.children import results_of
 from objstore.runtime.process.priority import set_priority

@@ -4,7 +4,7 @@ import re
 from datetime import UTC, datetime
 
 from objstore.core.timestamp import LAST_DATE_S
-from objstore.middleware.signed.tempurl_signature import parse_expiry
+from objstore.proxy.middleware.signed.tempurl_signature import parse_expiry
 
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
 _DURATION = re.compile(r"([1-9][0-9]{0,6})([smhdw])", re.ASCII)

@@ -24,9 +24,9 @@ from objstore.client.connections import TlsTrust
 from objstore.client.login import ExistingToken, KeystoneV3, Login, PasswordV1
 from objstore.client.session import Session
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.errors import ConfigError, with_location
-from objstore.config.inifile import DEFAULT, read_ini
-from objstore.config.server import ROLE_PORTS, ServerSettings
+from objstore.runtime.config.errors import ConfigError, with_location
+from objstore.runtime.config.inifile import DEFAULT, read_ini
+from objstore.runtime.config.server import ROLE_PORTS, ServerSettings
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import local_host
 

@@ -16,11 +16,11 @@ from objstore.cli.environment import value_of
 from objstore.cli.terminal import FAILED, INTERRUPTED, CommandError, Terminal
 from objstore.cluster.activity.node_records import NodeRecords
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import FILE_NAME, RecordingSettings, load_cluster
-from objstore.config.errors import EX_CONFIG, ConfigError
 from objstore.core.activity.json_lines import json_lines
 from objstore.core.activity.record import COMMAND, RequestRecord
 from objstore.core.activity.redaction import REDACTED
+from objstore.runtime.config.cluster import FILE_NAME, RecordingSettings, load_cluster
+from objstore.runtime.config.errors import EX_CONFIG, ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.process.current import acting_as
 

@@ -3,11 +3,11 @@
 import argparse
 
 from objstore.admin import journal
+from objstore.admin.node.drive_keeper import keep_now
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default, existing_directory
 from objstore.cli.minio.directory_place import DirectoryPlace
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cluster.recovery.recovery_key import create_recovery_key, read_recovery_key
-from objstore.node.drive_keeper import keep_now
 from objstore.runtime.disk.fs import Fs
 
 EXAMPLE = """\

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from objstore.admin.section_file import SectionFile
+from objstore.proxy.s3.settings import S3Settings
 from objstore.runtime.disk.fs import Fs
-from objstore.s3.settings import S3Settings
 
 
 def s3_settings(proxy_conf: Path) -> S3Settings:

@@ -12,17 +12,17 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TextIO
 
+from objstore.admin.node.assembly import complete_pipeline
+from objstore.admin.node.serve import open_log, programs, tls_context
 from objstore.cli.cluster.options import owner_key
 from objstore.cli.terminal import CommandError, Terminal, run_command
 from objstore.cluster.health.preflight import erasure_problems, ring_problems
 from objstore.cluster.local.servers import ServerFile, read_server
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
-from objstore.config.server import ROLE_PORTS
 from objstore.core.upgrade_steps import REQUIRED_STEPS
-from objstore.migrate.machine import Machine, refuse_exemptions, refuse_old_drives
-from objstore.node.assembly import complete_pipeline
-from objstore.node.serve import open_log, programs, tls_context
+from objstore.migrate.upgrade.machine import Machine, refuse_exemptions, refuse_old_drives
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.server import ROLE_PORTS
 from objstore.runtime.process import current
 from objstore.runtime.process.supervisor import AddressNotUp, CannotStart, Supervisor, SupervisorOptions
 from objstore.runtime.process.worker import EX_TEMPFAIL, Program

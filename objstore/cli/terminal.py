@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from typing import TextIO
 
 from objstore.cli.file_errors import described
-from objstore.config.errors import EX_CONFIG, ConfigError
 from objstore.core.text_files import TextEncodingError, decoded
+from objstore.runtime.config.errors import EX_CONFIG, ConfigError
 
 OK = 0
 FAILED = 1

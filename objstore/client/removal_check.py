@@ -1,4 +1,4 @@
-"""Asks the cluster whether it would refuse a part of a recursive deletion (s3/operations/removal_check.py)."""
+"""Asks the cluster whether it would refuse a part of a recursive deletion (proxy/s3/operations/removal_check.py)."""
 
 import json
 from collections.abc import Sequence

@@ -18,9 +18,9 @@ from cryptography.fernet import Fernet, InvalidToken
 
 from objstore.client.errors import ChannelError
 from objstore.client.exchange import exchange_once
-from objstore.config.site import SITE_PATH, SitePairing
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus
+from objstore.runtime.config.site import SITE_PATH, SitePairing
 from objstore.runtime.net.client_tls import authorities_file, client_context
 
 REQUEST_BYTES_MAX, _RESPONSE_BYTES_MAX = 1 << 17, 1 << 26

@@ -6,10 +6,10 @@ may need a minute to start.
 
 import time
 
-from objstore.config.site import ACTIVE, SitePairing
-from objstore.config.site_roles import SiteRole, is_superseded
 from objstore.http.status import HTTPStatus
 from objstore.runtime import green
+from objstore.runtime.config.site import ACTIVE, SitePairing
+from objstore.runtime.config.site_roles import SiteRole, is_superseded
 lazy from objstore.client.site_messages import NoSiteReply, send
 
 WAIT_S = 5.0

@@ -13,7 +13,7 @@
     DIR/cache/<node>/*.recon              the daemons' reports of their passes
     DIR/cache/confirmed-time              the last confirmed time (cluster/local/time_record.py)
     DIR/cache/requests.day                the proxy's request statistics for the last 24 hours
-    DIR/cache/usage.db                    the proxy's requests by user and bucket (db/usage_ledger.py)
+    DIR/cache/usage.db                    the proxy's requests by user and bucket (storage/db/usage_ledger.py)
     DIR/cache/records/                    the recent records of requests and commands (0700)
     DIR/cache/recent-logs/                with --log stdout, the latest lines of each log, for `objstore logs`
     DIR/run/                              the supervisor's control socket and lock (0700)

@@ -1,16 +1,17 @@
 """Edits of ini files that keep their comments, their layout, their line endings and a byte order mark.
 
-ConfigUpdater 4.3 cannot follow the syntax of config/inifile.py. Depending on `empty_lines_in_values`, it either rejects
-a comment between the lines of a value, or deletes an indented key after an empty line when it changes the key above.
+ConfigUpdater 4.3 cannot follow the syntax of runtime/config/inifile.py. Depending on `empty_lines_in_values`, it either
+rejects a comment between the lines of a value, or deletes an indented key after an empty line when it changes the key
+above.
 """
 
 import codecs
 import re
 from pathlib import Path
 
-from objstore.config.comments import without_comment
-from objstore.config.inifile import LineKind, ParsedLine, lines_of
 from objstore.core.text_files import decoded
+from objstore.runtime.config.comments import without_comment
+from objstore.runtime.config.inifile import LineKind, ParsedLine, lines_of
 from objstore.runtime.disk.fs import Fs
 
 _LINE_END = re.compile(rb"\r\n?|\n")

@@ -23,20 +23,15 @@ from urllib.parse import urlsplit
 
 from objstore import __version__
 from objstore.admin import journal
+from objstore.admin.node.durable_changes import changes_on_drives
 from objstore.admin.remote.errors import refusal_to_json
 from objstore.admin.reports.moves import MoveRateEstimator
 from objstore.admin.users.user_file import UserError
-from objstore.authz.policy.aws_actions import OF_IDENTITIES, UNSUPPORTED_ACTIONS
-from objstore.authz.policy.minio_actions import MINIO_ACTIONS
-from objstore.authz.reasons import ALL_ACCOUNTS, NO_RULE, describe_reason
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
 from objstore.cluster.log_search.pages import QUERY_BYTES_MAX
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.strict_json import Fields
-from objstore.config.boot import settings_for, swift_dir_of
-from objstore.config.errors import ConfigError
-from objstore.config.settings import reads
 from objstore.console.api import check, cluster, drives, event_targets, logs, nodes, records, site, usage, users
 from objstore.console.api import settings as settings_api
 from objstore.console.api.request import AdminRequest, ConsoleRefused
@@ -61,9 +56,14 @@ from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.management import read_body, request_of, response_of
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import JSON
-from objstore.middleware.monitoring.activity.recorder import NodeRecorder
-from objstore.middleware.signed.tempurl_signature import signed_query
-from objstore.node.durable_changes import changes_on_drives
+from objstore.proxy.authz.policy.aws_actions import OF_IDENTITIES, UNSUPPORTED_ACTIONS
+from objstore.proxy.authz.policy.minio_actions import MINIO_ACTIONS
+from objstore.proxy.authz.reasons import ALL_ACCOUNTS, NO_RULE, describe_reason
+from objstore.proxy.middleware.monitoring.activity.recorder import NodeRecorder
+from objstore.proxy.middleware.signed.tempurl_signature import signed_query
+from objstore.runtime.config.boot import settings_for, swift_dir_of
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.settings import reads
 from objstore.runtime.disk import presence
 from objstore.runtime.green import ThreadPool, monotonic
 

@@ -6,17 +6,17 @@ therefore work as they do in the proxy, and a user who is removed loses access t
 
 from dataclasses import dataclass
 
-from objstore.authz.access_keys import CombinedAccessKeys, UserDirectoryUnavailable
-from objstore.authz.identity import IDENTITY, Identity
-from objstore.config.inifile import IniFile
-from objstore.config.loader import load_filters
-from objstore.config.report import pipeline
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, WSGIApp
 from objstore.http.wsgi.management import request_of
 from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes
 from objstore.http.wsgi.response import Response
-from objstore.middleware.pipeline import canonical
+from objstore.proxy.authz.access_keys import CombinedAccessKeys, UserDirectoryUnavailable
+from objstore.proxy.authz.identity import IDENTITY, Identity
+from objstore.proxy.middleware.pipeline import canonical
+from objstore.runtime.config.inifile import IniFile
+from objstore.runtime.config.loader import load_filters
+from objstore.runtime.config.report import pipeline
 
 _FILTERS = ("memcache", "authtoken", "keystoneauth", "ldapauth", "tempauth")
 """The filters to load. memcache is included because it may store tokens."""

@@ -4,8 +4,8 @@ import re
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.config.settings import SettingType
 from objstore.core.errors import BadRequest
+from objstore.runtime.config.settings import SettingType
 
 _HOST = re.compile(r"(?P<name>[A-Za-z0-9](?:[A-Za-z0-9._-]{0,252})|\[[0-9A-Fa-f:.]{2,45}\])(?::[0-9]{1,5})?")
 """The host becomes part of a Content-Security-Policy header, so it must contain no character that ends a token

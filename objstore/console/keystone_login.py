@@ -6,13 +6,13 @@ from urllib.parse import urlsplit
 from objstore.client.errors import ClientError
 from objstore.client.login import ApiResponse, KeystoneV3
 from objstore.cluster.strict_json import Fields
-from objstore.config.inifile import IniFile
-from objstore.config.report import pipeline, section_of
 from objstore.console.api.request import ConsoleRefused
 from objstore.http.client.external import ServiceClient, ServiceError
 from objstore.http.status import HTTPStatus
-from objstore.middleware.auth.keystone.authtoken_settings import AuthtokenSettings
-from objstore.middleware.pipeline import canonical
+from objstore.proxy.middleware.auth.keystone.authtoken_settings import AuthtokenSettings
+from objstore.proxy.middleware.pipeline import canonical
+from objstore.runtime.config.inifile import IniFile
+from objstore.runtime.config.report import pipeline, section_of
 
 _TEXT_MAX = 255
 _DEFAULT_DOMAIN = {"id": "default"}

@@ -5,13 +5,13 @@ import uuid
 
 from objstore.cluster.activity.node_records import NodeRecords
 from objstore.cluster.local.servers import ServerFile
-from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.core.activity.record import CONSOLE, RequestRecord
 from objstore.core.activity.redaction import redacted_target
 from objstore.http.status import CLIENT_CLOSED_REQUEST, error_name
 from objstore.http.wsgi.environ import RAW_TARGET, Environ, ExchangeOutcome, on_finish
 from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes
-from objstore.middleware.monitoring.activity.recorder import NodeRecorder
+from objstore.proxy.middleware.monitoring.activity.recorder import NodeRecorder
+from objstore.runtime.config.cluster import FILE_NAME, load_cluster
 from objstore.runtime.disk import presence
 from objstore.runtime.process import shutdown
 

@@ -1,4 +1,4 @@
-"""The console's part of its sessions (authz/console_sessions.py): challenges, tokens for its own logins, logout."""
+"""The console's part of its sessions (cluster/configuration/console_sessions.py): challenges, tokens and logout."""
 
 import logging
 from collections.abc import Mapping
@@ -6,16 +6,16 @@ from functools import partial
 from pathlib import Path
 
 from objstore.admin.logout import log_out
-from objstore.authz.console_sessions import ConsoleSession
+from objstore.admin.node.durable_changes import changes_on_drives
+from objstore.cluster.configuration.console_sessions import ConsoleSession
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import FILE_NAME, load_cluster
-from objstore.config.errors import ConfigError
 from objstore.console.api.request import ConsoleRefused
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
-from objstore.node.durable_changes import changes_on_drives
-from objstore.proxy.console_sessions import TOKEN, ConsoleSessions
+from objstore.proxy.server.console_sessions import TOKEN, ConsoleSessions
+from objstore.runtime.config.cluster import FILE_NAME, load_cluster
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.green import ThreadPool
 

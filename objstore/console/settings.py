@@ -3,8 +3,8 @@
 import re
 from dataclasses import dataclass
 
-from objstore.config.settings import Settings, SettingType, is_quoted, number, setting, text
 from objstore.console.endpoint import page_url, url
+from objstore.runtime.config.settings import Settings, SettingType, is_quoted, number, setting, text
 
 _ROLE_ARN = re.compile(r"arn:aws:iam::[\w+=.@-]+:role(/[\w+=.@-]+)+")
 

@@ -3,26 +3,26 @@
 The update is sent to all replicas concurrently, and the request waits for them. A replica that does not acknowledge it
 receives the next report of changed counts (reporter.py), or the report of the updater, which finds the container
 because its reported_* columns differ. An unresponsive account server must not slow down every container request on the
-node, so it is skipped until it responds again (peers/unresponsive.py). See doc/formats/servers.md.
+node, so it is skipped until it responds again (backend/peers/unresponsive.py). See doc/formats/servers.md.
 """
 
 import logging
 import os
 from collections.abc import Callable, Sequence
 
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.container.report_state import is_deletion_undecided
 from objstore.core.http.headers import title
 from objstore.core.names import BackendPath, quoted, text_of
-from objstore.db.container.shards import is_root
-from objstore.db.container.stat import ContainerStat
+from objstore.core.wire import update_targets
+from objstore.core.wire.account_update import OVERRIDE_DELETED, AccountUpdate
+from objstore.core.wire.update_targets import UpdateTarget
 from objstore.http.client.errors import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
-from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime import green
-from objstore.wire import update_targets
-from objstore.wire.account_update import OVERRIDE_DELETED, AccountUpdate
-from objstore.wire.update_targets import UpdateTarget
+from objstore.storage.db.container.shards import is_root
+from objstore.storage.db.container.stat import ContainerStat
 
 WAIT_MAX_S = 0.5
 """The longest time that a container request waits for an account server, regardless of node_timeout.

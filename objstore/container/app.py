@@ -4,12 +4,12 @@ import logging
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from objstore.config.boot import settings_for, swift_dir_of
-from objstore.config.cluster import Cluster, load_cluster
-from objstore.config.server import ROLE_PORTS, ServerSettings
-from objstore.config.settings import reads
-from objstore.config.sync_realms import LiveRealms
-from objstore.consistency import quota_claims
+from objstore.backend.consistency import quota_claims
+from objstore.backend.dbserver.server import DatabaseServer
+from objstore.backend.inventory.databases import database_check_handler
+from objstore.backend.peers.account_rows import AccountRows
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.container.account_update import AccountUpdates, Send
 from objstore.container.batch_reports import BatchReports
 from objstore.container.handlers import feed, put, read, replicate, rows, shards
@@ -20,33 +20,33 @@ from objstore.container.service import ContainerService
 from objstore.container.settings import ContainerServerSettings
 from objstore.container.shard_copy import ShardCopier
 from objstore.container.shard_upkeep import ShardUpkeep
-from objstore.db.container.broker import KIND
-from objstore.dbserver.server import DatabaseServer
+from objstore.core.wire import shard_range
+from objstore.core.wire.check import CHECK
+from objstore.core.wire.name_claim import CLAIM
+from objstore.core.wire.quota_claim import RESERVE
+from objstore.core.wire.row_feed import FEED
+from objstore.core.wire.sharding import SHARD
+from objstore.core.wire.update_targets import UpdateTarget, targets_of
+from objstore.core.wire.write_batches import METHOD as WRITES
 from objstore.http.client.api import request
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.inventory.databases import database_check_handler
-from objstore.peers.account_rows import AccountRows
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.databases.read_repair import DatabaseRepairHandlers
 from objstore.ring import local
 from objstore.ring.model import Device, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.config.boot import settings_for, swift_dir_of
+from objstore.runtime.config.cluster import Cluster, load_cluster
+from objstore.runtime.config.server import ROLE_PORTS, ServerSettings
+from objstore.runtime.config.settings import reads
+from objstore.runtime.config.sync_realms import LiveRealms
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
-from objstore.wire import shard_range
-from objstore.wire.check import CHECK
-from objstore.wire.name_claim import CLAIM
-from objstore.wire.quota_claim import RESERVE
-from objstore.wire.row_feed import FEED
-from objstore.wire.sharding import SHARD
-from objstore.wire.update_targets import UpdateTarget, targets_of
-from objstore.wire.write_batches import METHOD as WRITES
+from objstore.storage.db.container.broker import KIND
 
 logger = logging.getLogger("objstore.container")
 

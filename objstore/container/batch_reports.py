@@ -9,18 +9,18 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from objstore.backend.peers.account_rows import AccountRows
 from objstore.container.account_update import update_of
 from objstore.container.report_state import IN_DOUBT, is_deletion_undecided, is_in_doubt, needs_report
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.container.shards import is_root
-from objstore.db.container.stat import ContainerStat
-from objstore.db.pending.journal import pending_bytes
-from objstore.db.replication.summary import container_stat_of, merge_pending
-from objstore.peers.account_rows import AccountRows
 from objstore.ring.model import Ring
 from objstore.runtime.disk.errors import disk_errors
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.container.shards import is_root
+from objstore.storage.db.container.stat import ContainerStat
+from objstore.storage.db.pending.journal import pending_bytes
+from objstore.storage.db.replication.summary import container_stat_of, merge_pending
 
 BATCH_CONTAINERS = 50
 """The number of containers that are read before they are reported. Their counts age meanwhile."""

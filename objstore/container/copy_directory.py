@@ -16,10 +16,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.db.location import Location
+from objstore.core.wire import sharding
+from objstore.core.wire.sharding import CopyStatus
 from objstore.runtime.disk.fs import Fs
-from objstore.wire import sharding
-from objstore.wire.sharding import CopyStatus
+from objstore.storage.db.location import Location
 
 _PREFIX = "shard-copy-"
 _LIFE_S = 86400.0

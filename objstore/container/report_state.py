@@ -1,26 +1,26 @@
 """Pure rules that decide whether a container has to be reported to its account again.
 
-The reported_* columns of a container's database, or the attribute that stands for them (db/container/acknowledged.py),
-hold the last report that every replica of the account acknowledged. An account replica that was down has older counts,
-and its replicator would push them to the others, which cannot tell which counts are newer. A container therefore keeps
-reporting until all replicas have acknowledged.
+The reported_* columns of a container's database, or the attribute that stands for them
+(storage/db/container/acknowledged.py), hold the last report that every replica of the account acknowledged. An account
+replica that was down has older counts, and its replicator would push them to the others, which cannot tell which counts
+are newer. A container therefore keeps reporting until all replicas have acknowledged.
 
 A report that only some replicas may have stored sets the columns to IN_DOUBT. If the columns kept their values and the
 container's counts returned to those values, no report would be due, and those replicas would keep the wrong counts
 forever. See doc/formats/databases.md.
 
 With strong consistency, a deletion can be undone until its proxy has confirmed it, and an object that arrives meanwhile
-is rolled back (proxy/consistency/container_deletion.py). Only the updater reports such a container, once its proxy has
-had time to finish.
+is rolled back (proxy/server/consistency/container_deletion.py). Only the updater reports such a container, once its
+proxy has had time to finish.
 """
 
 from typing import NamedTuple
 
-from objstore.consistency.quorum import majority
-from objstore.db.container.acknowledged import NEVER
-from objstore.db.container.shards import is_root
-from objstore.db.container.stat import ContainerStat
-from objstore.wire.container_change import is_confirmed
+from objstore.backend.consistency.quorum import majority
+from objstore.core.wire.container_change import is_confirmed
+from objstore.storage.db.container.acknowledged import NEVER
+from objstore.storage.db.container.shards import is_root
+from objstore.storage.db.container.stat import ContainerStat
 
 
 class ReportState(NamedTuple):

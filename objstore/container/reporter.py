@@ -6,7 +6,7 @@ recorded with the database (report_state.py). If a report is lost, because a wor
 down, the record still differs, and the updater finds the container. No task runs while nothing changes.
 
 Like the updater, this module does not report a container on a handoff. It may be stale, and the account cannot tell
-older counts from newer ones. The same goes for an incomplete replica (db/damage.py).
+older counts from newer ones. The same goes for an incomplete replica (storage/db/damage.py).
 """
 
 import logging
@@ -20,14 +20,14 @@ from objstore.container.report_state import IN_DOUBT, is_acknowledged_by_all, is
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.http.headers import title
 from objstore.core.names import BackendPath
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.container.stat import ContainerStat
-from objstore.db.replication.summary import build_together
+from objstore.core.wire.account_update import OVERRIDE_DELETED
+from objstore.core.wire.update_targets import UpdateTarget
 from objstore.http.status import is_success
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import MachineLoad
-from objstore.wire.account_update import OVERRIDE_DELETED
-from objstore.wire.update_targets import UpdateTarget
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.container.stat import ContainerStat
+from objstore.storage.db.replication.summary import build_together
 
 NOTED_MAX = 10_000
 """The number of containers that are recorded between two rounds. The updater finds any further ones."""

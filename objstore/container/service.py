@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from objstore.config.sync_realms import LiveRealms
+from objstore.backend.dbserver.server import DatabaseServer
 from objstore.container.account_update import AccountUpdates, is_unacknowledged
 from objstore.container.reporter import CountReporter
 from objstore.container.settings import ContainerServerSettings
@@ -13,14 +13,14 @@ from objstore.core.http import metadata_headers
 from objstore.core.names import SHARDS_PREFIX, BackendPath
 from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
-from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.container.stat import ContainerStat
-from objstore.dbserver.server import DatabaseServer
+from objstore.core.wire import name_claim
+from objstore.core.wire.request import POLICY_INDEX
+from objstore.core.wire.update_targets import UpdateTarget
 from objstore.http.wsgi.request import Request
-from objstore.wire import name_claim
-from objstore.wire.request import POLICY_INDEX
-from objstore.wire.update_targets import UpdateTarget
+from objstore.runtime.config.sync_realms import LiveRealms
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.container.stat import ContainerStat
 
 META_PREFIX = "x-container-meta-"
 SYSMETA_PREFIX = "x-container-sysmeta-"

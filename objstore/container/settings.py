@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from objstore.config.settings import boolean, decimal, names, setting
-from objstore.dbserver.settings import DatabaseServerSettings
+from objstore.backend.dbserver.settings import DatabaseServerSettings
+from objstore.runtime.config.settings import boolean, decimal, names, setting
 
 
 @dataclass(frozen=True)

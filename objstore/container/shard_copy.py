@@ -1,7 +1,7 @@
 """Copies the rows of a source to its destinations, in the background of the server that has a replica of the source.
 
 1. The other replicas push their rows here. Once a quorum has done so, this replica has every acknowledged row.
-   It also gets their seal (peers/seals.py), which the destinations inherit.
+   It also gets their seal (backend/peers/seals.py), which the destinations inherit.
 2. One snapshot is taken and checked. For each destination in turn, a file is built from it and sent to that shard's
    replicas, which merge their own rows into it.
 3. The source's table records the ROWIDs that the snapshot covers, so that only later rows are forwarded at retirement.
@@ -19,31 +19,31 @@ from functools import partial
 
 import apsw
 
+from objstore.backend.dbserver.server import DatabaseServer
+from objstore.backend.peers.database_replication import CallSucceeded, DatabaseLocation
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Reply
+from objstore.backend.peers.seals import DatabaseSeals
+from objstore.backend.peers.shards import LONG_TIMEOUT_S, ShardingFailed, ShardPeers
 from objstore.container.copy_directory import CopyDirectory, remove_ended_copies
 from objstore.core.errors import DomainError
-from objstore.db.connection import Busy
-from objstore.db.container import generations, shard_files
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.database import Database
-from objstore.db.file_copy import PACED_BYTES, snapshot
-from objstore.db.live_copy import is_large
-from objstore.db.maintenance.check import copy_problem
-from objstore.dbserver.server import DatabaseServer
+from objstore.core.wire import sharding
+from objstore.core.wire.consistency.times import DIGEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
+from objstore.core.wire.shard_range import ShardRange
+from objstore.core.wire.sharding import CopyStatus
 from objstore.http.status import HTTPStatus
-from objstore.peers.database_replication import CallSucceeded, DatabaseLocation
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
-from objstore.peers.seals import DatabaseSeals
-from objstore.peers.shards import LONG_TIMEOUT_S, ShardingFailed, ShardPeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.runtime import green
 from objstore.runtime.concurrency.background_steps import BackgroundSteps
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.errors import disk_errors
-from objstore.wire import sharding
-from objstore.wire.consistency.times import DIGEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
-from objstore.wire.shard_range import ShardRange
-from objstore.wire.sharding import CopyStatus
+from objstore.storage.db.connection import Busy
+from objstore.storage.db.container import generations, shard_files
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.database import Database
+from objstore.storage.db.file_copy import PACED_BYTES, snapshot
+from objstore.storage.db.live_copy import is_large
+from objstore.storage.db.maintenance.check import copy_problem
 
 WAIT_S = 1.0
 """How long the request that starts a copy waits for its result."""

@@ -16,28 +16,28 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from objstore.backend.peers.node_client import NodeClient, Reply
+from objstore.backend.peers.shards import ShardingFailed, ShardPeers
 from objstore.container.batch_reports import Report
 from objstore.container.copy_directory import remove_ended_copies
 from objstore.core.errors import BadRequest, DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER
 from objstore.core.timestamp import Timestamp
-from objstore.db.container import retired, shards
-from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerState
-from objstore.db.container.stat import ContainerStat
-from objstore.db.location import CONTAINERS
-from objstore.db.replication import outbound
+from objstore.core.wire import shard_range
+from objstore.core.wire.consistency.times import timestamp_in
+from objstore.core.wire.container_info import SHARD_GENERATION
+from objstore.core.wire.shard_range import ShardRange, ShardState
+from objstore.core.wire.shard_routes import ShardRoutes
 from objstore.http.status import HTTPStatus
-from objstore.peers.node_client import NodeClient, Reply
-from objstore.peers.shards import ShardingFailed, ShardPeers
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.sql import Connection
-from objstore.wire import shard_range
-from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.container_info import SHARD_GENERATION
-from objstore.wire.shard_range import ShardRange, ShardState
-from objstore.wire.shard_routes import ShardRoutes
+from objstore.storage.db.container import retired, shards
+from objstore.storage.db.container.broker import SHARDED, ContainerBroker, ContainerState
+from objstore.storage.db.container.stat import ContainerStat
+from objstore.storage.db.location import CONTAINERS
+from objstore.storage.db.replication import outbound
 
 ROWS_PER_BATCH = 500
 BATCHES_MAX = 100

@@ -1,4 +1,4 @@
-"""Creates container databases from a blank (db/blanks.py).
+"""Creates container databases from a blank (storage/db/blanks.py).
 
 The blank also provides the stat row and the summary, so that neither the request nor a daemon has to open the new
 database.
@@ -7,16 +7,16 @@ database.
 import os
 
 from objstore.core.timestamp import Timestamp
-from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.container.creation import ContainerCreation
-from objstore.db.container.stat import ContainerStat, read_info
-from objstore.db.container.stat_changes import insert_creation
-from objstore.db.database import Database
-from objstore.db.location import CONTAINERS
-from objstore.db.page_checksums import stamped
-from objstore.db.replication.summary import read_overview, store
-from objstore.db.saved_settings import settings_of_stat
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.container.creation import ContainerCreation
+from objstore.storage.db.container.stat import ContainerStat, read_info
+from objstore.storage.db.container.stat_changes import insert_creation
+from objstore.storage.db.database import Database
+from objstore.storage.db.location import CONTAINERS
+from objstore.storage.db.page_checksums import stamped
+from objstore.storage.db.replication.summary import read_overview, store
+from objstore.storage.db.saved_settings import settings_of_stat
 
 
 class ContainerTemplate:
@@ -33,7 +33,7 @@ class ContainerTemplate:
     ) -> ContainerStat | None:
         """Creates a container's database and returns its stat row, or returns None if the database already exists.
 
-        may_stay_unbuilt: Whether a record in the row journal suffices (db/unbuilt.py).
+        may_stay_unbuilt: Whether a record in the row journal suffices (storage/db/unbuilt.py).
         """
         database, creation = broker.database, ContainerCreation(account, container, timestamp, policy_index, items)
         stat = _create_unbuilt(database, creation) if may_stay_unbuilt else None

@@ -1,4 +1,4 @@
-"""The S3 checksum of an object or a part, and its stored form (s3/protocol/checksums.py). Pure."""
+"""The S3 checksum of an object or a part, and its stored form (proxy/s3/protocol/checksums.py). Pure."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -19,7 +19,7 @@ from objstore.core.row_etag import joined, split
 ENCRYPTION = "x-object-sysmeta-objstore-encryption"
 ENCRYPTION_KEY = environ_key(ENCRYPTION)
 SEALED_BODY = "X-Object-Sysmeta-Objstore-Sealed-Body"
-"""Describes the ciphertext of an SSE-C object in an exact copy (middleware/encryption/customer.py)."""
+"""Describes the ciphertext of an SSE-C object in an exact copy (proxy/middleware/encryption/customer.py)."""
 BUCKET_SYSMETA = "objstore-encryption"
 """The item of a container's system metadata that holds its BucketEncryption."""
 BUCKET_KEY = environ_key(f"x-container-sysmeta-{BUCKET_SYSMETA}")

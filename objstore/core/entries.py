@@ -18,7 +18,7 @@ from objstore.core.version_names import NULL, inverted_id, is_deleted, is_plain_
 HAS_ENTRIES = "objstore-entries"
 """The system metadata of a bucket whose versioning is enabled or suspended."""
 HAS_KEPT_KEYS = "objstore-kept-keys"
-"""The system metadata of such a bucket while the upgrade has keys left to convert (object_access/kept_keys.py)."""
+"""The system metadata of such a bucket while the upgrade has keys left to convert (proxy/adapter/kept_keys.py)."""
 HAS_LINKS = "versions-container"
 """The system metadata of a bucket with versions whose conversion the upgrade has not begun."""
 WAS_UPGRADED = "objstore-had-links"

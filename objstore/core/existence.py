@@ -1,4 +1,4 @@
-"""What the replicas of an account or a container prove about it (peers/deletion_proof.py). Pure."""
+"""What the replicas of an account or a container prove about it (backend/peers/deletion_proof.py). Pure."""
 
 from enum import Enum
 from typing import NamedTuple

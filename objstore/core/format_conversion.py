@@ -1,4 +1,4 @@
-"""The marks of the upgrade's conversion of versions (migrate/versions.py) that servers need too."""
+"""The marks of the upgrade's conversion of versions (migrate/upgrade/versions.py) that servers need too."""
 
 CONVERSION = "objstore-conversion"
 """The system metadata of a bucket that release 0.5 or 0.6 has converted. Its hidden container may have unsent rows."""

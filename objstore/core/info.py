@@ -130,7 +130,7 @@ class ContainerInfo:
 
     @property
     def has_kept_keys(self) -> bool:
-        """Whether the upgrade may have keys left to convert (object_access/kept_keys.py)."""
+        """Whether the upgrade may have keys left to convert (proxy/adapter/kept_keys.py)."""
         return HAS_KEPT_KEYS in self.sysmeta or self.has_links
 
     @property

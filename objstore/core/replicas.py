@@ -37,7 +37,7 @@ EXPIRY_OFFSET = 1 << 30
 """The offset of a tombstone that a lifecycle rule has left in a replicated bucket is at least this."""
 _POSTPONED = 1 << 31
 _OWN_OFFSETS = 1 << 32
-"""The upper half of an offset belongs to moves (consistency/object_forms.py)."""
+"""The upper half of an offset belongs to moves (backend/consistency/object_forms.py)."""
 
 
 def postponed_tombstone(time: Timestamp, earliest: Timestamp) -> Timestamp:

@@ -193,7 +193,7 @@ def decode(text: str) -> tuple[Timestamp, Timestamp, Timestamp]:
 def mark_of(text: str) -> int:
     """Returns the mark that follows the text of encode() in a row, or 0.
 
-    The row of an entry with the mark N is not in the snapshots whose seal is N or less (db/container/seals.py).
+    The row of an entry with the mark N is not in the snapshots whose seal is N or less (storage/db/container/seals.py).
     """
     mark = text.partition("@")[2]
     return int(mark) if mark.isascii() and mark.isdigit() else 0

@@ -29,4 +29,4 @@ REQUIRED_STEPS = ALL_STEPS - {UpgradeStep.CLEANUP}
 
 FORMAT_KEY, EXEMPT_KEY, CONVERT_KEY = "stored_format", "unauthenticated_hosts", "convert_to"
 RETIRED_KEYS = frozenset({FORMAT_KEY, EXEMPT_KEY, CONVERT_KEY})
-"""The keys that CLEANUP removes from swift.conf. Until then, only migrate/old_settings.py reads them."""
+"""The keys that CLEANUP removes from swift.conf. Until then, only migrate/upgrade/old_settings.py reads them."""

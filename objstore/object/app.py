@@ -4,11 +4,24 @@ import logging
 from collections.abc import Mapping
 from dataclasses import replace
 
-from objstore.config.boot import settings_for, swift_dir_of
-from objstore.config.cluster import Cluster, load_cluster
-from objstore.config.settings import reads
-from objstore.consistency.sync_state import SyncStateStore
+from objstore.backend.consistency.sync_state import SyncStateStore
+from objstore.backend.peers.exchange import BackendCaller
+from objstore.backend.peers.fragment_calls import FragmentCalls
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.object_replication import ReplicateCalls
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.core.policy import PACKED_BYTES_MAX, policy_directory
+from objstore.core.wire.batch import METHOD as BATCH
+from objstore.core.wire.check import CHECK
+from objstore.core.wire.collect import METHOD as COLLECT
+from objstore.core.wire.consistency.backfill import TIME_BUDGET_S
+from objstore.core.wire.consistency.promise import PROMISE
+from objstore.core.wire.consistency.times import SPREAD, TIMES
+from objstore.core.wire.expiry_queue import ExpiryQueue
+from objstore.core.wire.fragments import ABORT, COMMIT, DISCARD
+from objstore.core.wire.probe import METHOD as PROBE
+from objstore.core.wire.staging import METHOD as STAGE
+from objstore.core.wire.write_batches import METHOD as WRITES
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
@@ -41,15 +54,13 @@ from objstore.object.updates.container_updates import ContainerUpdates, UpdateDe
 from objstore.object.updates.delivery import HttpPeers, RowDelivery
 from objstore.object.updates.held_rows import HeldRows
 from objstore.object.updates.intent_markers import OpenChanges
-from objstore.peers.exchange import BackendCaller
-from objstore.peers.fragment_calls import FragmentCalls
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.object_replication import ReplicateCalls
-from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.horizon import ReclaimHorizon
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.ring.part_powers import part_powers
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.config.boot import settings_for, swift_dir_of
+from objstore.runtime.config.cluster import Cluster, load_cluster
+from objstore.runtime.config.settings import reads
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.green_fs import GreenFs
@@ -59,17 +70,6 @@ from objstore.storage.drive import ReplicationSlots
 from objstore.storage.engine import Engine, WriteSettings
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.outbox.store import Outbox
-from objstore.wire.batch import METHOD as BATCH
-from objstore.wire.check import CHECK
-from objstore.wire.collect import METHOD as COLLECT
-from objstore.wire.consistency.backfill import TIME_BUDGET_S
-from objstore.wire.consistency.promise import PROMISE
-from objstore.wire.consistency.times import SPREAD, TIMES
-from objstore.wire.expiry_queue import ExpiryQueue
-from objstore.wire.fragments import ABORT, COMMIT, DISCARD
-from objstore.wire.probe import METHOD as PROBE
-from objstore.wire.staging import METHOD as STAGE
-from objstore.wire.write_batches import METHOD as WRITES
 
 
 @reads(ObjectServerSettings)

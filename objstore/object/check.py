@@ -6,13 +6,16 @@ from dataclasses import dataclass
 from itertools import chain, repeat
 from typing import Any
 
+from objstore.backend.inventory.handler import BUDGET_S, CheckHandler, page_size
+from objstore.backend.inventory.markers import MarkerOperations
 from objstore.core.errors import BadRequest, DeviceUnavailable, InsufficientStorage
 from objstore.core.names import BackendPath
 from objstore.core.part_power import partition_at
 from objstore.core.policy import policy_directory
 from objstore.core.timestamp import Timestamp
-from objstore.inventory.handler import BUDGET_S, CheckHandler, page_size
-from objstore.inventory.markers import MarkerOperations
+from objstore.core.wire.check import SMALL_BODY_BYTES, CheckOperation, ReplicaDescription
+from objstore.core.wire.fragments import OBJECT_ETAG, Fragment
+from objstore.core.wire.replication.records import ReplicatedRecord
 from objstore.object.context import ObjectContext
 from objstore.object.passes.audit.reading import READ_AT_ONCE_BYTES, ChecksumReader
 from objstore.object.updates.stored_row import row_of
@@ -26,9 +29,6 @@ from objstore.storage.engine import ETAG, Absent, StoredObject, StoredPartition
 from objstore.storage.integrity import body_problem, client_checksum_problem
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import AuditFailure
-from objstore.wire.check import SMALL_BODY_BYTES, CheckOperation, ReplicaDescription
-from objstore.wire.fragments import OBJECT_ETAG, Fragment
-from objstore.wire.replication.records import ReplicatedRecord
 
 _OBJECTS_PER_CALL = 250
 _CHUNK_BYTES = 1 << 20

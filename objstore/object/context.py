@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, partial
 
-from objstore.consistency.sync_state import SyncStateStore
+from objstore.backend.consistency.sync_state import SyncStateStore
 from objstore.core.errors import (
     BadRequest,
     Conflict,
@@ -21,6 +21,13 @@ from objstore.core.memo import by_name
 from objstore.core.names import BackendPath
 from objstore.core.policy import ErasureScheme, Policies
 from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.wire.consistency.times import STALE_HEADERS
+from objstore.core.wire.entries import KEYED
+from objstore.core.wire.expiry_queue import ExpiryQueue
+from objstore.core.wire.fragments import Fragment, Preference, fragment_of
+from objstore.core.wire.object_change import REPLICATED_HEADERS, is_replicated
+from objstore.core.wire.request import POLICY_INDEX
+from objstore.core.wire.staging import StagedBody
 from objstore.http.wsgi.request import Request
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
@@ -45,13 +52,6 @@ from objstore.storage.engine import (
 )
 from objstore.storage.losses import true_state
 from objstore.storage.resolve import LiveSet, versions_of
-from objstore.wire.consistency.times import STALE_HEADERS
-from objstore.wire.entries import KEYED
-from objstore.wire.expiry_queue import ExpiryQueue
-from objstore.wire.fragments import Fragment, Preference, fragment_of
-from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
-from objstore.wire.request import POLICY_INDEX
-from objstore.wire.staging import StagedBody
 
 ReadLive = Callable[[ObjectAddress], LiveSet]
 QUARANTINES_MAX = 3

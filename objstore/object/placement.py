@@ -8,9 +8,9 @@ from pathlib import Path
 
 from objstore.core.part_power import is_partition_of
 from objstore.core.policy import Policies
+from objstore.core.wire.consistency.times import primaries_header
 from objstore.ring.model import ReplicaLocation
 from objstore.ring.policy_rings import policy_ring
-from objstore.wire.consistency.times import primaries_header
 
 
 class Placement:

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Settings, SettingType, boolean, decimal, number, setting, text
+from objstore.runtime.config.settings import Settings, SettingType, boolean, decimal, number, setting, text
 from objstore.runtime.disk.devices import Reserve
 
 _reserve = SettingType(Reserve.parse, "bytes, or a percentage such as 1%", is_plain=True)

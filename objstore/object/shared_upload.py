@@ -1,4 +1,4 @@
-"""The server's side of an upload whose sender writes into the server's memory (wire/shared_upload.py)."""
+"""The server's side of an upload whose sender writes into the server's memory (core/wire/shared_upload.py)."""
 
 import logging
 from collections.abc import Iterator
@@ -7,13 +7,13 @@ from functools import cache
 from typing import NamedTuple
 
 from objstore.core.errors import BadRequest
+from objstore.core.wire.object_put import FramedBody
+from objstore.core.wire.shared_upload import BLOCK_COUNT, WINDOW_BYTES
 from objstore.http.server.input import RequestInput
 from objstore.object.upload import LARGE_AT_ONCE
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.shared_memory.file_pool import MemoryFilePool
 from objstore.runtime.shared_memory.memory_file import SharedMemoryFile, read_memory_file
-from objstore.wire.object_put import FramedBody
-from objstore.wire.shared_upload import BLOCK_COUNT, WINDOW_BYTES
 
 BLOCK_BYTES = 4 << 20
 """Each block costs both processes a wake-up. An object of less than one block travels through the socket."""

@@ -15,6 +15,8 @@ from typing import Protocol, Self
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected, ClientTooSlow
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.fragments import Fragment
 from objstore.runtime import green
 from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.runtime.clock import Clock
@@ -22,8 +24,6 @@ from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.green import ThreadJob
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine, StagingWriter, Writer
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.fragments import Fragment
 
 
 class BodySource(Protocol):

@@ -11,7 +11,7 @@ A body without block checksums gets them from a scan, which compares all of it w
                            range is not verified, and a whole body is verified only before its last piece.
 
 A large fragment archive with seals is left to a reader that verifies them. That reader keeps it from quarantine while
-the object needs its other segments (proxy/read/damaged_archives.py).
+the object needs its other segments (proxy/server/read/damaged_archives.py).
 """
 
 import hashlib
@@ -24,13 +24,13 @@ from typing import NamedTuple, NoReturn
 
 from objstore.core.errors import Corrupt, DomainError
 from objstore.core.http.ranges import ByteSpan
-from objstore.erasure.header import HEADER_BYTES, has_seal
 from objstore.runtime import green
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.read_ahead import ReadAhead
 from objstore.storage.block_checksums import BLOCK_BYTES_MIN, BlockChecksums, BlockHasher
 from objstore.storage.engine import StoredObject
+from objstore.storage.erasure.header import HEADER_BYTES, has_seal
 
 SMALL_BYTES = 1 << 20
 """The most that is read as short work, and the size of a response's first piece."""

@@ -1,11 +1,11 @@
-"""Backfill, by which a stale replica becomes in sync (consistency/sync_state.py).
+"""Backfill, by which a stale replica becomes in sync (backend/consistency/sync_state.py).
 
 A drive's replicator maintains the drive's sync state, and requests any data that the drive may lack from the other
 primaries.
 
 Each pass compares the sync state with the ring. A partition that is no longer assigned to the drive becomes stale,
 because the drive will have missed writes if the partition returns. A stale partition becomes in sync when all its other
-primaries have confirmed that the drive has everything that they have (wire/consistency/backfill.py). That is
+primaries have confirmed that the drive has everything that they have (core/wire/consistency/backfill.py). That is
 sufficient: every acknowledged write is on a majority, so if one replica has lost it, another has it. The others need
 not be in sync themselves. If too many of them have replaced lost drives, however, the partition stays stale until that
 loss is accepted (losses/inheritance.py).
@@ -26,9 +26,10 @@ from itertools import islice
 from operator import call
 from typing import Any
 
-from objstore.consistency.sync_state import SyncState, SyncStateStore
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
+from objstore.backend.consistency.sync_state import SyncState, SyncStateStore
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Reply
+from objstore.core.wire.consistency import backfill
 from objstore.replication.losses.inheritance import LossInheritance
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import ReplicaLocation, Ring
@@ -36,7 +37,6 @@ from objstore.ring.moves import leaving_partitions
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.consistency import backfill
 
 RING_KNOWN_S = CHECK_INTERVAL_S + 5.0
 """The delay between the arrival of a ring and backfill. Until then, a proxy with the previous ring may acknowledge

@@ -26,14 +26,14 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from objstore.daemon import recon
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.pass_ import DEFERRED, PassReport
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.pass_ import DEFERRED, PassReport
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import NodeClient, Timeouts
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.local import local_devices
 from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.runtime import green

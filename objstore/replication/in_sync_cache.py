@@ -6,7 +6,7 @@ replicator records an InSyncEntry with its own token and those of the other repl
 following:
 
 1. It checks whether the local tokens have changed, which costs two stat() calls per partition.
-2. It sends each peer one request that covers all partitions that they share (wire/replication/change_tokens.py).
+2. It sends each peer one request that covers all partitions that they share (core/wire/replication/change_tokens.py).
    In a large cluster a drive has hundreds of peers, and asks them in rotation. A peer whose data has changed does not
    depend on that, because its own pass pushes the change.
 3. It runs a full comparison of each partition for which a token has changed.
@@ -24,15 +24,15 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Reply
 from objstore.core.change_tokens import UNSTABLE, is_same
+from objstore.core.wire.replication import change_tokens
+from objstore.core.wire.replication.change_tokens import ChangeTokenQuery
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
 from objstore.ring.model import ReplicaLocation
-from objstore.wire.replication import change_tokens
-from objstore.wire.replication.change_tokens import ChangeTokenQuery
 
 LIFE_S = 86_400.0
 """The longest time until the replicator finds what tokens cannot reveal, such as a bug or an expired tombstone."""

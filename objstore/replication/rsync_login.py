@@ -8,8 +8,8 @@ HTTP. While it is authenticated, the daemons require a password that is derived 
 import os
 
 from objstore.core.traffic import TrafficMode, TrafficPolicy
+from objstore.core.wire.handshake import derived_secret
 from objstore.http.transport.traffic import TrafficSource
-from objstore.wire.handshake import derived_secret
 
 USER_PREFIX = "objstore-"
 

@@ -95,7 +95,7 @@ class ReloadingRing:
 
     def named_primaries(self, digest: bytes) -> tuple[list[int], int]:
         """Returns the ids that a server reports as the primaries of a name, and the number of primaries that a proxy's
-        ring must have (consistency/in_sync_replicas.py). Without a ring, there are no ids.
+        ring must have (backend/consistency/in_sync_replicas.py). Without a ring, there are no ids.
 
         During the grace period they include the source of a moving replica, so that a proxy with the previous ring
         keeps all three of its replicas. After that, such a proxy can no longer form a quorum with the source.

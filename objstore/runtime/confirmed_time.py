@@ -1,8 +1,8 @@
 """The time that a jump of the wall clock does not affect. See doc/decisions/0090-confirmed-time.md.
 
-A server or daemon follows an anchor (node/time_keeper.py), and counts the time since then by the boot clock. Whatever
-deletes data or ends a lock because of the time passes that time through confirmed_s(). In a process without an anchor,
-such as a command, the functions here believe the wall clock.
+A server or daemon follows an anchor (admin/node/time_keeper.py), and counts the time since then by the boot clock.
+Whatever deletes data or ends a lock because of the time passes that time through confirmed_s(). In a process without an
+anchor, such as a command, the functions here believe the wall clock.
 """
 
 import time
@@ -52,7 +52,7 @@ _anchor: TimeAnchor | None = None
 earliest_s = 0.0
 """A wall clock that shows less has been set back. It is a variable, because every request compares it."""
 of_peers: TimeAnchor | None = None
-"""The time of the other machines, while the wall clock differs from it (node/peer_time.py)."""
+"""The time of the other machines, while the wall clock differs from it (admin/node/peer_time.py)."""
 
 
 def follow(anchor: TimeAnchor | None) -> None:

@@ -1,8 +1,9 @@
 """Notices that this process has missed some time, as it has if its machine was resumed from a snapshot with memory.
 
 If the machine's wall clock was set on resuming, it has jumped. If not, it has fallen behind those of the other nodes,
-which every handshake reports (wire/handshake.py). The connections from before the snapshot are broken, so the process
-reaches no other node without a handshake. That is held until the process has been checked (node/rollback_watch.py).
+which every handshake reports (core/wire/handshake.py). The connections from before the snapshot are broken, so the
+process reaches no other node without a handshake. That is held until the process has been checked
+(admin/node/rollback_watch.py).
 """
 
 import math

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from heapq import nsmallest
 
 from objstore.core.part_power import partition_at
+from objstore.core.wire.check import DriveHolding
 from objstore.storage.address import is_partition
 from objstore.storage.engine import Engine, StoredPartition
 from objstore.storage.packing import RecordIndex, RecordSize
 from objstore.storage.resolve import resolve
-from objstore.wire.check import DriveHolding
 
 BLOCK_BYTES = 512
 """The unit of st_blocks."""

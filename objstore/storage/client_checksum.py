@@ -14,9 +14,9 @@ from typing import NamedTuple
 
 from objstore.core.http.headers import BODY_CHECKSUM
 from objstore.core.row_etag import split
+from objstore.core.wire.fragments import FRAGMENT_INDEX
 from objstore.runtime.checksum import CRCS
 from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER, ETAG
-from objstore.wire.fragments import FRAGMENT_INDEX
 
 _HASHES = frozenset({"sha1", "sha256"})
 _INDIRECT_BODY_HEADERS = (

@@ -42,7 +42,7 @@ class DriveDirectories(NamedTuple):
         return f"{self.data(policy_index)}/{PACKED}"
 
     def sync_state(self, policy_index: int) -> str:
-        """Returns the file that consistency/sync_state.py keeps. While it is empty, no partition is in sync."""
+        """Returns the file that backend/consistency/sync_state.py keeps. While it is empty, no partition is in sync."""
         return f"{self.path}/{SYNC_STATES}/{policy_directory('objects', policy_index)}"
 
     def temporary(self, policy_index: int) -> str:

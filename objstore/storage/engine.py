@@ -17,6 +17,11 @@ from typing import Protocol, Self
 
 from objstore.core.part_power import PowerState
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.core.wire.entries import EntryPage, KeyHead
+from objstore.core.wire.fragments import OBJECT_LENGTH, CommitResult, Fragment, FragmentVersions
+from objstore.core.wire.header_values import count
+from objstore.core.wire.staging import StagedBody
 from objstore.runtime.checksum import crc_text, parse_crc
 from objstore.runtime.confirmed_time import confirmed_s
 from objstore.storage.address import ObjectAddress
@@ -28,11 +33,6 @@ from objstore.storage.keys import LatestEntry
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
 from objstore.storage.resolve import LiveSet, ObjectFile, versions_of
-from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
-from objstore.wire.entries import EntryPage, KeyHead
-from objstore.wire.fragments import OBJECT_LENGTH, CommitResult, Fragment, FragmentVersions
-from objstore.wire.header_values import count
-from objstore.wire.staging import StagedBody
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
 """The metadata key of the body's CRC32C, in 8 hex digits. It is written on every PUT and never shown to clients."""
@@ -429,7 +429,7 @@ class Engine(Protocol):
         """Begins an upload of size_bytes, which is None if the size is unknown. Raises InsufficientStorage."""
 
     def stage(self, address: ObjectAddress, size_bytes: int | None, token: str) -> StagingWriter:
-        """Works like create() for a body that arrives before its write (wire/staging.py).
+        """Works like create() for a body that arrives before its write (core/wire/staging.py).
 
         It leaves the object's place on the drive untouched.
         """

@@ -7,8 +7,8 @@ decides what a commit or a removal has to change.
 from collections.abc import Callable, Sequence
 
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import CommitResult, Fragment, Preference
 from objstore.storage.resolve import LiveSet, ObjectFile, is_marked_committed, versions_of
-from objstore.wire.fragments import CommitResult, Fragment, Preference
 
 Wanted = Fragment | Sequence[Preference] | None
 """What a reader wants: exactly one fragment, the best by its preferences, or with None the committed version."""

@@ -11,12 +11,12 @@ from objstore.core.entries import entry_id, null_position
 from objstore.core.errors import Conflict, KeyPromised, LostPromise, Promised
 from objstore.core.hashing import WHOLE_KEY_TICKS, entry_digest
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.entries import EntryPage, EntryState, KeyHead
+from objstore.core.wire.object_read import WRITTEN
 from objstore.storage.address import ObjectAddress
 from objstore.storage.promises import BootTime, Promise, WriteAdmission
 from objstore.storage.resolve import TOMBSTONE, LiveSet
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.entries import EntryPage, EntryState, KeyHead
-from objstore.wire.object_read import WRITTEN
 
 PAGE_ENTRIES, PAGE_COMMITTED = 256, 16
 """A page ends after this many entries of any kind, or this many committed ones."""

@@ -17,7 +17,7 @@ belong to the replaced body. CARRIED therefore names them and their body, and a 
 from collections.abc import Mapping
 
 from objstore.core.timestamp import Timestamp
-from objstore.wire.object_change import READ_AT, is_replaced_since_read
+from objstore.core.wire.object_change import READ_AT, is_replaced_since_read
 
 _STAYS = frozenset({"content-length", "etag", "deleted", "x-static-large-object"})
 _SYSMETA = "x-object-sysmeta-"

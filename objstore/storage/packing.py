@@ -9,10 +9,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from typing import NamedTuple, Protocol, runtime_checkable
 
+from objstore.core.wire.fragments import NO_COMMIT, split_digest
+from objstore.core.wire.replication.records import ReplicatedRecord
 from objstore.runtime.checksum import crc32c
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
-from objstore.wire.fragments import NO_COMMIT, split_digest
-from objstore.wire.replication.records import ReplicatedRecord
 
 DIGEST_BYTES = 16
 EMPTY_DIGEST = blake2b(b"((0, 0), [], b'')", digest_size=DIGEST_BYTES).digest()

@@ -1,4 +1,4 @@
-"""Promises, which isolate a conditional write from all other writes (proxy/consistency/conditional_write.py).
+"""Promises, which isolate a conditional write from all other writes (proxy/server/consistency/conditional_write.py).
 
 An engine keeps two promises for an object: the last one, and the newest unresolved one that a later promise has
 replaced. A promise's file holds its timestamp, monotonic seconds, boot id and live names, separated by spaces. The
@@ -13,8 +13,8 @@ A promise ends when its write arrives or when it expires. It expires first for t
 all other writes, because the servers of an object do not promise at the same instant.
 
 A promise whose write never arrived shows that another server may have that write
-(proxy/consistency/in_doubt_writes.py). It stays until it is released, or until it is removed as an old temporary file
-(temporaries.py).
+(proxy/server/consistency/in_doubt_writes.py). It stays until it is released, or until it is removed as an old temporary
+file (temporaries.py).
 """
 
 from collections.abc import Callable
@@ -23,10 +23,10 @@ from typing import NamedTuple
 
 from objstore.core.errors import Conflict, LostPromise, Promised
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.core.wire.fragments import Fragment
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.resolve import NOTHING, LiveSet
-from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
-from objstore.wire.fragments import Fragment
 
 KEPT_S = 5.0
 """The time after a promise within which its write must be linked."""

@@ -4,7 +4,7 @@ The whole hash directory moves to quarantined/objects[-N]/<hash> on its drive. I
 appended. Nothing is deleted. The caller invalidates the suffix first, so that replication notices the missing replica.
 See doc/formats/objects.md.
 
-This module also counts what is in quarantine, including databases (db/quarantine.py).
+This module also counts what is in quarantine, including databases (storage/db/quarantine.py).
 """
 
 import os

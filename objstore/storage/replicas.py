@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import Fragment, FragmentVersions
 from objstore.storage.body import StoredBody
 from objstore.storage.resolve import LiveSet, ObjectFile, resolve, versions_of
-from objstore.wire.fragments import Fragment, FragmentVersions
 
 
 class ObjectTimestamps(NamedTuple):

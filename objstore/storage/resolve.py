@@ -30,7 +30,7 @@ from hashlib import md5
 from typing import NamedTuple
 
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode_meta_name, encode_meta_name
-from objstore.wire.fragments import Fragment, FragmentVersions, join_digest
+from objstore.core.wire.fragments import Fragment, FragmentVersions, join_digest
 
 DATA = ".data"
 META = ".meta"

@@ -15,9 +15,9 @@ from base64 import b64encode
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.authz.admission import AccessRoute, VersionEffect
 from objstore.core.replicas import SITE_PEER
 from objstore.core.snapshots import alias_of
+from objstore.proxy.authz.admission import AccessRoute, VersionEffect
 from tests.s3.forms import CONTENT_TYPE, form_body, signed_fields
 from tests.s3.signing import Signer
 from tests.support.lifecycle import configuration, noncurrent, rule

@@ -12,21 +12,21 @@ from urllib.parse import parse_qsl
 
 import pytest
 
-from objstore.authz import removal
-from objstore.authz.admission import AccessRoute, VersionEffect
-from objstore.config.filters import PROXY_FILTERS
 from objstore.core.activity.access_log import access_log_line, logged_records
 from objstore.core.activity.actions import s3_action, s3_selector
 from objstore.core.rate_limits import BUCKET
-from objstore.db.usage_ledger import UsageLedger
 from objstore.http.wsgi.environ import NOTE, RAW_TARGET
 from objstore.http.wsgi.subrequest import call
-from objstore.middleware.monitoring.activity.feed import RequestFeed
-from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
-from objstore.middleware.monitoring.usage import UsageMeter
-from objstore.s3.minio_extensions import table as minio
-from objstore.s3.protocol.target import SUBRESOURCES
-from objstore.s3.routes import TABLES
+from objstore.proxy.authz import removal
+from objstore.proxy.authz.admission import AccessRoute, VersionEffect
+from objstore.proxy.middleware.monitoring.activity.feed import RequestFeed
+from objstore.proxy.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
+from objstore.proxy.middleware.monitoring.usage import UsageMeter
+from objstore.proxy.s3.minio_extensions import table as minio
+from objstore.proxy.s3.protocol.target import SUBRESOURCES
+from objstore.proxy.s3.routes import TABLES
+from objstore.runtime.config.filters import PROXY_FILTERS
+from objstore.storage.db.usage_ledger import UsageLedger
 from tests.authorization.routes import BODY, ROUTES, Case
 from tests.support.both_apis import parsed
 from tests.support.lifecycle import LifecycleWorld

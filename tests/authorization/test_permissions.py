@@ -8,10 +8,10 @@ from base64 import b64encode
 
 import pytest
 
-from objstore.authz.policy.aws_actions import IAM_ACTIONS
-from objstore.s3 import routes
-from objstore.s3.iam.endpoint import ACTIONS
-from objstore.s3.protocol.target import SUBRESOURCES
+from objstore.proxy.authz.policy.aws_actions import IAM_ACTIONS
+from objstore.proxy.s3 import routes
+from objstore.proxy.s3.iam.endpoint import ACTIONS
+from objstore.proxy.s3.protocol.target import SUBRESOURCES
 from tests.authorization.permissions import IAM_RESOURCES, MENTIONED, READ_HEADERS, S3_ROWS, STS_WITHOUT_PERMISSION
 from tests.authorization.spellings import upload_id
 from tests.authorization.world import OWNER

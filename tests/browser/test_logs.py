@@ -6,8 +6,8 @@ from contextlib import closing
 
 import pytest
 
+from objstore.backend.daemon import recon
 from objstore.cluster.log_search.lines import time_text
-from objstore.daemon import recon
 from tests.support.cluster import Cluster, until
 
 pytestmark = pytest.mark.long

@@ -4,7 +4,7 @@ import pytest
 
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
-from objstore.db.container.broker import ContainerBroker
+from objstore.storage.db.container.broker import ContainerBroker
 from tests.support.cluster import until
 from tests.support.databases import container_databases, merge_pending_rows
 

@@ -12,7 +12,7 @@ import pytest
 
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.cluster.setup import console_file
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.runtime.disk.fs import Fs
 from tests.browser.conftest import KEY
 from tests.support.cluster import Cluster, objstore, until

@@ -15,7 +15,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import quote
 
-from objstore.config.inifile import read_ini
+from objstore.runtime.config.inifile import read_ini
 from tests.clients.swift_peer import START_S
 from tests.clients.tools import ToolsMissing, python_with
 from tests.support.cluster import STORAGE_KINDS, Cluster, until

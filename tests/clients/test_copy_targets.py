@@ -11,15 +11,15 @@ from functools import partial
 
 import pytest
 
+from objstore.client.copying.comparison import missing_from
+from objstore.client.copying.stores import MeteredSource, Outcome, TargetFacts
+from objstore.client.copying.targets import open_target
+from objstore.client.copying.version import Stamped, VersionPart
 from objstore.client.errors import ClientError
-from objstore.copying.comparison import missing_from
-from objstore.copying.stores import MeteredSource, Outcome, TargetFacts
-from objstore.copying.targets import open_target
-from objstore.copying.version import Stamped, VersionPart
 from objstore.core.body_checksum import Checksum
 from objstore.core.encryption import SSE_C, SSE_KMS, ObjectEncryption
 from objstore.core.object_lock import Retention, parse_date
-from tests.integration.s3.test_replicas import CUSTOMER
+from tests.integration.proxy.s3.test_replicas import CUSTOMER
 from tests.support.copying import MemoryLedger, MemorySource, Relay, TargetBucket, running_store
 from tests.support.importing import (
     RETENTION,

@@ -4,8 +4,8 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from objstore.copying.connection import swift_account
-from objstore.copying.targets import open_target
+from objstore.client.copying.connection import swift_account
+from objstore.client.copying.targets import open_target
 from objstore.core.bucket_replication.targets import SWIFT, ReplicationTarget
 from tests.clients import swift_peer
 from tests.support.copying import MemoryLedger, MemorySource

@@ -11,14 +11,14 @@ from dataclasses import astuple, replace
 
 import pytest
 
-from objstore.admin.importing.drives.identities import drive_identities
-from objstore.admin.importing.drives.volume import MinioVolume
-from objstore.admin.importing.identities.stores import source_identities
-from objstore.admin.importing.minio_admin import MinioAdmin
 from objstore.client.account import Account
 from objstore.client.login import ExistingToken
 from objstore.client.s3 import S3Client, S3Credentials
 from objstore.client.session import Session
+from objstore.migrate.importing.drives.identities import drive_identities
+from objstore.migrate.importing.drives.volume import MinioVolume
+from objstore.migrate.importing.identities.stores import source_identities
+from objstore.migrate.importing.minio_admin import MinioAdmin
 from tests.clients.test_import_identities import Store
 from tests.s3.minio import KMS_KEY
 from tests.support.cluster import objstore, until

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from objstore.admin.reports.stored_totals import local_drives
-from objstore.db.connection import connect
+from objstore.storage.db.connection import connect
 from tests.clients.tools import python_with
 from tests.support.cluster import PATIENCE_S, until
 from tests.support.importing import KEY, NEW, Importer, import_cluster, ok, s3_client

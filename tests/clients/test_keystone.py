@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from objstore.runtime import green
-from tests.integration.middleware.auth.keystone.test_whole_pipeline import Site
+from tests.integration.proxy.middleware.auth.keystone.test_whole_pipeline import Site
 from tests.support.http import running_server
 from tests.support.keystone import running_keystone
 from tests.support.packages import programs

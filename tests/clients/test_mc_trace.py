@@ -12,7 +12,7 @@ from contextlib import contextmanager
 import pytest
 
 from objstore.admin.users.owner import OWNER, set_owner_key
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
 from tests.clients import tools
 from tests.clients.machine import MC
 from tests.clients.test_first_pages import MINIO

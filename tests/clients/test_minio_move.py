@@ -13,10 +13,10 @@ from urllib.parse import quote
 
 import pytest
 
-from objstore.admin.importing.moving import running
 from objstore.cli.minio import drive_secrets
+from objstore.client.copying.s3.upload import ENCRYPTION
 from objstore.cluster.directory import ClusterDirectory
-from objstore.copying.s3.upload import ENCRYPTION
+from objstore.migrate.importing.moving import running
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import OWN_FOLDER
 from objstore.runtime.disk.whole_sync import sync_file_systems

@@ -9,11 +9,11 @@ from contextlib import contextmanager
 
 import pytest
 
-from objstore.admin.importing import keys
 from objstore.cli.minio import copying
+from objstore.client.copying.s3.upload import S3Upload
 from objstore.client.errors import RequestRefused
 from objstore.cluster.directory import ClusterDirectory
-from objstore.copying.s3.upload import S3Upload
+from objstore.migrate.importing import keys
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import OWN_FOLDER
 from objstore.runtime.process import lock

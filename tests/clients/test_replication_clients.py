@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from objstore.admin.users.owner import OWNER, set_owner_key
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
 from tests.clients import s3, tools
 from tests.clients.drivers import Command
 from tests.clients.machine import MC

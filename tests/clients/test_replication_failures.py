@@ -8,12 +8,12 @@ from dataclasses import replace
 
 import pytest
 
-from objstore.container.passes.copier.daemon import connect
-from objstore.container.passes.copier.flow import RETRY_MAX_S
-from objstore.container.passes.copier.node import CopierNode
 from objstore.core.bucket_replication.status import FIRST_COPY
 from objstore.core.uploads import hidden_container
-from tests.integration.container.passes.copier.test_following import reclaimed_rows
+from objstore.jobs.copier.daemon import connect
+from objstore.jobs.copier.flow import RETRY_MAX_S
+from objstore.jobs.copier.node import CopierNode
+from tests.integration.jobs.copier.test_following import reclaimed_rows
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.cluster_pair import KEYS, ClusterPair, new_bucket
 from tests.support.copier import ACCOUNT, CopierWorld

@@ -1,7 +1,7 @@
 """Every input that AWS's model has for a supported operation is implemented, refused, or known to have no effect.
 
 A release of botocore with a new header, parameter or element fails here. Implement it and add it to IMPLEMENTED, or
-refuse it in s3/routes.py or s3/protocol/schemas.py.
+refuse it in proxy/s3/routes.py or proxy/s3/protocol/schemas.py.
 """
 
 import json
@@ -13,10 +13,10 @@ from urllib.parse import parse_qsl
 import pytest
 
 from objstore.core.body_checksum import SIZES
-from objstore.s3 import routes
-from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.schemas import SCHEMAS, Unsupported
-from objstore.s3.protocol.target import S3Target
+from objstore.proxy.s3 import routes
+from objstore.proxy.s3.protocol.errors import S3Error
+from objstore.proxy.s3.protocol.schemas import SCHEMAS, Unsupported
+from objstore.proxy.s3.protocol.target import S3Target
 from tests.clients.tools import python_with
 from tests.s3.coverage import OPERATIONS
 

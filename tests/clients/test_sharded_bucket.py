@@ -10,7 +10,7 @@ import pytest
 
 from objstore.core.bucket_move import hidden_containers
 from objstore.core.version_names import versions_container
-from objstore.wire.shard_range import ShardState
+from objstore.core.wire.shard_range import ShardState
 from tests.clients import s3, tools
 from tests.clients.drivers import Command
 from tests.clients.test_first_pages import MINIO

@@ -10,9 +10,9 @@ import pytest
 
 from objstore.core.snapshots import alias_of
 from objstore.http.server.listener import Server
-from objstore.object_layer import page_reads
-from objstore.object_layer.snapshots import reads
-from objstore.proxy.shards import listing
+from objstore.proxy.object_layer import page_reads
+from objstore.proxy.object_layer.snapshots import reads
+from objstore.proxy.server.shards import listing
 from objstore.runtime import green
 from tests.clients import s3
 from tests.clients.drivers import ADMIN, COMMAND_S, Command

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.erasure.header import HEADER_BYTES
+from objstore.storage.erasure.header import HEADER_BYTES
 from tests.clients.swift_programs import SwiftPrograms
 from tests.support.cluster import Cluster, until
 from tests.support.drive_objects import DriveObjects

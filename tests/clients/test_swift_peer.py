@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from objstore.config.sync_realms import FILE_NAME
+from objstore.runtime.config.sync_realms import FILE_NAME
 from tests.clients.swift_peer import ACCOUNT, KEY, USER, running
 from tests.functional.api import Swift
 from tests.support.cluster import Cluster, until

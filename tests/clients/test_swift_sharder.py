@@ -7,7 +7,7 @@ from urllib.parse import quote, urlencode
 
 import pytest
 
-from objstore.config.cluster import load_cluster
+from objstore.runtime.config.cluster import load_cluster
 from tests.clients.s3 import ADMIN, Aws
 from tests.clients.swift_programs import SwiftPrograms
 from tests.s3.client import Client

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from objstore.migrate.uploads import convert_uploads
+from objstore.migrate.upgrade.uploads import convert_uploads
 from tests.clients import swift_peer
 from tests.clients.swift_peer import ACCOUNT, KEY, USER
 from tests.s3.client import Client

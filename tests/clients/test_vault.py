@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from objstore.config.errors import ConfigError
-from objstore.middleware.encryption.vault_keymaster import filter_factory
+from objstore.proxy.middleware.encryption.vault_keymaster import filter_factory
+from objstore.runtime.config.errors import ConfigError
 from tests.clients import tools
 from tests.clients.drivers import Command
 from tests.s3.client import Client

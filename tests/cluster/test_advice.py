@@ -17,12 +17,12 @@ from pathlib import Path
 
 import pytest
 
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.event_backlogs import EventBacklog
 from objstore.cli import doctor
 from objstore.cluster.health.diagnosis import PHRASE_STEPS, STEPS, step_for
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, event_problem
 from objstore.cluster.log_search.lines import time_text
-from objstore.daemon import recon
-from objstore.daemon.event_backlogs import EventBacklog
 from objstore.ring.identity.drive_label import COPY_PATH
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.net.listen import listen

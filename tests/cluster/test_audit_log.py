@@ -17,7 +17,7 @@ import pytest
 
 from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.cluster.directory import ON_DRIVE
-from objstore.middleware.signed.tempurl_signature import signed_query
+from objstore.proxy.middleware.signed.tempurl_signature import signed_query
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import TODAY, Cluster, objstore, until

@@ -9,8 +9,8 @@ from itertools import count
 import pytest
 
 from objstore.cluster.status.report import daemon_rows
-from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk import failed_drives
 from tests.support.cluster import PATIENCE_S, TODAY, until
 from tests.support.drive_objects import DriveObjects

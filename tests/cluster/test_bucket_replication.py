@@ -11,10 +11,10 @@ from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 
-from objstore.config.cluster import load_cluster
-from objstore.daemon import recon
-from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.backend.daemon import recon
+from objstore.proxy.middleware.monitoring.metrics import metrics_token
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import Cluster, until
 from tests.support.cluster_pair import ClusterPair, listed_keys, new_bucket
 from tests.support.network_cluster import with_clock

@@ -15,7 +15,7 @@ from objstore.admin.check import run as check_run
 from objstore.admin.check.directory import CheckDirectory
 from objstore.cli.cluster import check as command
 from objstore.cluster.recovery.sealed_copy import read_copy
-from objstore.wire.check import CHECK
+from objstore.core.wire.check import CHECK
 from tests.support import small_shards
 from tests.support.cluster import objstore, until
 from tests.support.healing import asked

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from objstore.consistency.sync_state import mark_stale
-from objstore.proxy.filter_services.bucket_names import table_of
+from objstore.backend.consistency.sync_state import mark_stale
+from objstore.proxy.server.filter_services.bucket_names import table_of
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.fs import Fs
 from tests.support.cluster import objstore, until

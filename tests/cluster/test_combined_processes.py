@@ -5,7 +5,7 @@ import os
 import pytest
 
 from objstore.admin.reports.cluster_report import cluster_report
-from objstore.daemon import recon
+from objstore.backend.daemon import recon
 from objstore.runtime.process import control
 from tests.support.cluster import Cluster, is_alive, objstore, until
 

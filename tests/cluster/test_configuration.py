@@ -7,8 +7,8 @@ from collections import Counter
 
 import pytest
 
-from objstore.config.inifile import read_ini
-from objstore.node.config_lease import LEASE_S
+from objstore.admin.node.config_lease import LEASE_S
+from objstore.runtime.config.inifile import read_ini
 from tests.s3.signing import Signer, sha256
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.peer_nodes import three_peers, wait_until_settled

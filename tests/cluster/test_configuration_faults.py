@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from objstore.node.config_lease import LEASE_S
+from objstore.admin.node.config_lease import LEASE_S
 from tests.cluster.test_configuration import done, login
 from tests.support.cluster import PATIENCE_S, until
 from tests.support.namespaces import Network, why_not

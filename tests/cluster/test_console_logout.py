@@ -9,11 +9,11 @@ import pytest
 
 from objstore.admin.configuration.replica import ConfigReplica, send_to_others
 from objstore.admin.logout import log_out
-from objstore.authz.console_sessions import LOGOUTS_ENTRY, LogoutList
+from objstore.cluster.configuration.console_sessions import LOGOUTS_ENTRY, LogoutList
 from objstore.cluster.configuration.record import read_record
-from objstore.config.cluster import load_cluster
-from objstore.proxy.console_sessions import ConsoleSessions
-from objstore.proxy.register import RegisterUnavailable
+from objstore.proxy.server.console_sessions import ConsoleSessions
+from objstore.proxy.server.register import RegisterUnavailable
+from objstore.runtime.config.cluster import load_cluster
 from tests.cluster.test_configuration import first_decision
 from tests.cluster.test_console_forwarding import send
 from tests.support.console_login import login_headers

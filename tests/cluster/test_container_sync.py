@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from objstore.config.sync_realms import FILE_NAME
+from objstore.runtime.config.sync_realms import FILE_NAME
 from tests.support.cluster import Cluster, until
 
 pytestmark = pytest.mark.cluster

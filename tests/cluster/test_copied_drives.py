@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
+from objstore.admin.node.drive_checks import unusable_drives
 from objstore.cluster.directory import ClusterDirectory
-from objstore.node.drive_checks import unusable_drives
 from tests.promises import directories
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.minio_start import DEFAULT_KEYS, Container

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from objstore.daemon import recon
+from objstore.backend.daemon import recon
 from tests.support.cluster import PATIENCE_S, Cluster, is_alive, objstore, until
 
 pytestmark = pytest.mark.cluster

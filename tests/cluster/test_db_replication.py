@@ -12,9 +12,9 @@ from urllib.parse import quote
 
 import pytest
 
-from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import Cluster, until
 from tests.support.drive_objects import DriveObjects
 from tests.support.proof import proven

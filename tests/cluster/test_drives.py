@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from objstore.cli.ring_builder.command import main as ring_builder
-from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.drive_objects import DriveObjects
 

@@ -6,8 +6,8 @@ import os
 
 import pytest
 
-from objstore.db.location import Location
-from objstore.db.pending.journal import journal_of
+from objstore.storage.db.location import Location
+from objstore.storage.db.pending.journal import journal_of
 from tests.cluster.test_events import PATIENCE_S, Site
 from tests.cluster.test_watching import listening
 from tests.support.cluster import until

@@ -6,9 +6,9 @@ from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 
-from objstore.config.cluster import load_cluster
-from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.proxy.middleware.monitoring.metrics import metrics_token
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support import encryption

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from objstore.daemon import recon
+from objstore.backend.daemon import recon
 from tests.cluster.test_replication import Disks
 from tests.support.cluster import Cluster, until
 from tests.support.drive_objects import DriveObjects

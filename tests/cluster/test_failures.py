@@ -13,8 +13,8 @@ from contextlib import ExitStack
 
 import pytest
 
-from objstore.config.cluster import load_cluster
 from objstore.ring.formats import ring_file
+from objstore.runtime.config.cluster import load_cluster
 from tests.replay.client import Answer
 from tests.support.cluster import Cluster, until
 

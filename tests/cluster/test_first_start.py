@@ -13,7 +13,7 @@ from objstore.admin.users.owner import OWNER, set_owner_key
 from objstore.admin.users.user_file import UserError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import scan_servers
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.testing import StoreStartError, temporary_store
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, is_alive, objstore, until

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import PATIENCE_S, Cluster, until

@@ -9,7 +9,7 @@ from itertools import starmap
 import pytest
 
 from objstore.cli.cluster import up
-from objstore.wire.protocol import PROTOCOL
+from objstore.core.wire.protocol import PROTOCOL
 from tests.support.helm_chart import CHART, container, helm, pod_names, render, stateful_set
 from tests.support.kubernetes_api import kubernetes_api
 

@@ -19,7 +19,7 @@ from urllib.parse import quote
 import pytest
 
 import objstore
-from objstore.authz.policy.document import POLICY_BYTES_MAX
+from objstore.proxy.authz.policy.document import POLICY_BYTES_MAX
 from tests.functional.pipelines import with_optional_filters
 from tests.s3.signing import Signer, sha256
 from tests.support import bounds

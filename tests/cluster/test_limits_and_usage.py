@@ -17,8 +17,8 @@ from dataclasses import replace
 import pytest
 
 from objstore.admin.users.access_key_file import AccessKeyFile
-from objstore.config.cluster import load_cluster
-from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.proxy.middleware.monitoring.metrics import metrics_token
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.minio_bodies import BodyAlgorithm, encrypt_body
 from tests.cluster.test_configuration import config_reasons, three_peers

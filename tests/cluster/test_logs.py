@@ -9,8 +9,8 @@ from urllib.parse import quote
 
 import pytest
 
-from objstore.config.inifile import read_ini
-from objstore.middleware.signed.tempurl_signature import signed_query
+from objstore.proxy.middleware.signed.tempurl_signature import signed_query
+from objstore.runtime.config.inifile import read_ini
 from tests.cluster.test_audit_log import KEY, command, console, s3
 from tests.support.cluster import TODAY, Cluster, objstore, until
 from tests.support.events import Webhook

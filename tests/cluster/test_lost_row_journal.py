@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from objstore.db.pending import journal
+from objstore.storage.db.pending import journal
 from tests.support.cluster import Cluster, objstore
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]

@@ -2,9 +2,9 @@
 
 import pytest
 
-from objstore.config.cluster import load_cluster
-from objstore.daemon import recon
+from objstore.backend.daemon import recon
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import Cluster, until
 from tests.support.healing import asked
 from tests.support.memory_cluster import object_files, use_memory_engine

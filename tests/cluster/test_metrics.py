@@ -7,8 +7,8 @@ import signal
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from objstore.config.cluster import load_cluster
-from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.proxy.middleware.monitoring.metrics import metrics_token
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import Cluster, until
 
 pytestmark = pytest.mark.cluster

@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 import pytest
 
-from objstore.s3.auth.unstated_hash import BODY_BYTES_MAX
+from objstore.proxy.s3.auth.unstated_hash import BODY_BYTES_MAX
 from tests.clients.tools import from_maven
 from tests.s3.bucket_settings import allow_origin, elements, put_policy
 from tests.s3.encryption import VERSIONING

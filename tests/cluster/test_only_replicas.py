@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from objstore.config.cluster import load_cluster
+from objstore.runtime.config.cluster import load_cluster
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, objstore, until

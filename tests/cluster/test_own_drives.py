@@ -8,8 +8,8 @@ import pytest
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.preflight import ring_problems
 from objstore.cluster.local.servers import read_servers
-from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from tests.cluster.test_policies import COLD, command, hurry, wait_until_healthy
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.machines import Machines

@@ -10,11 +10,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from objstore.account.passes.uploads import ROTATION_S
 from objstore.core.uploads import hidden_container
-from objstore.db.maintenance.check import names_in
+from objstore.core.wire.container_change import confirmed
+from objstore.jobs.reap.uploads import ROTATION_S
 from objstore.runtime.clock import SystemClock
-from objstore.wire.container_change import confirmed
+from objstore.storage.db.maintenance.check import names_in
 from tests.support.cluster import until
 from tests.support.databases import container_databases
 from tests.support.late_daemons import run_late

@@ -6,10 +6,10 @@ from contextlib import ExitStack
 
 import pytest
 
+from objstore.backend.consistency.sync_state import DIRECTORY as SYNC_STATE
 from objstore.cluster.state import members
-from objstore.config.inifile import read_ini
-from objstore.consistency.sync_state import DIRECTORY as SYNC_STATE
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.inifile import read_ini
 from tests.support import helm_chart
 from tests.support.cluster import until
 from tests.support.drive_objects import DriveObjects

@@ -9,9 +9,9 @@ from objstore.cluster.status.drive_probes import probe_drives
 from objstore.cluster.status.wrong_servers import wrong_servers
 from objstore.cluster.trust.channel import OtherProtocol
 from objstore.cluster.trust.live_traffic import LiveTraffic
-from objstore.config.cluster import load_cluster
+from objstore.core.wire.protocol import PROTOCOL, UPGRADE_STEP
 from objstore.http.client.peer_identity import ClusterIdentity
-from objstore.wire.protocol import PROTOCOL, UPGRADE_STEP
+from objstore.runtime.config.cluster import load_cluster
 from tests.promises import releases
 from tests.support.cluster import PATIENCE_S, TODAY, until
 from tests.support.machines import Machines
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.cluster
 
 _WITH_99 = """
 import sys
-from objstore.wire import protocol
+from objstore.core.wire import protocol
 protocol.PROTOCOL, protocol.OWN_PROTOCOL = "99", (protocol.PROTOCOL_HEADER, "99")
 from objstore.cli.main import main
 sys.exit(main())

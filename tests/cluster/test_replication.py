@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import Cluster, until
 from tests.support.drive_objects import DriveObjects
 

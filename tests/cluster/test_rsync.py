@@ -12,13 +12,13 @@ import pytest
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import read_servers
 from objstore.cluster.trust.live_traffic import read_policy
-from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
 from objstore.replication.objects.plan import SMALL_OBJECTS
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.replication.rsync_login import credentials
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import Cluster, is_alive, until
 from tests.support.drive_objects import DriveObjects
 from tests.support.objects import LARGE_METADATA, make_address, make_disk_engine, put

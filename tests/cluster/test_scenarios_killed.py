@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.daemon import recon
+from objstore.backend.daemon import recon
 from objstore.replication.objects.plan import SMALL_BYTES
 from tests.soak.faults import empty
 from tests.support.cluster import until

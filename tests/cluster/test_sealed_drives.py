@@ -13,7 +13,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery.etc_files import contents_of
 from objstore.cluster.recovery.recovery_key import read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import read_copy
-from objstore.config.cluster import load_cluster
+from objstore.runtime.config.cluster import load_cluster
 from tests.promises.releases import is_in_history
 from tests.support.cluster import objstore
 from tests.support.minio_start import DEFAULT_ROOT, Container

@@ -11,11 +11,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from objstore.admin.node.drive_keeper import DriveKeeper
+from objstore.backend.consistency.sync_state import mark_stale
 from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.cluster.health import availability
 from objstore.cluster.status import late_probes
-from objstore.consistency.sync_state import mark_stale
-from objstore.node.drive_keeper import DriveKeeper
 from objstore.runtime.disk.fs import Fs
 from tests.support.certificates import make_authority
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until

@@ -8,10 +8,10 @@ import pytest
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import read_servers
 from objstore.cluster.trust.live_traffic import LiveTraffic
-from objstore.config.cluster import load_cluster
+from objstore.core.wire.identity import TARGET, cluster_id
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.ring.model import ReplicaLocation
-from objstore.wire.identity import TARGET, cluster_id
+from objstore.runtime.config.cluster import load_cluster
 from tests.promises import releases
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.neighbours import address_of, neighbour, reasons, stored, swap

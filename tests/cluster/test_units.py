@@ -19,10 +19,10 @@ from urllib.request import urlopen
 
 import pytest
 
+from objstore.backend.daemon import recon
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
 from objstore.cluster.setup import console_file
-from objstore.config.factories import DAEMON_GROUP, installed
-from objstore.daemon import recon
+from objstore.runtime.config.factories import DAEMON_GROUP, installed
 from objstore.runtime.disk.fs import Fs
 from tests.support import seccomp
 from tests.support.cluster import STORAGE_KINDS, until

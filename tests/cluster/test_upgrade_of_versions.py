@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
-from objstore.migrate.buckets import converting_proxy
-from objstore.migrate.machine import Machine
+from objstore.migrate.upgrade.buckets import converting_proxy
+from objstore.migrate.upgrade.machine import Machine
 from tests.support import encryption
 from tests.support.cluster import Cluster
 from tests.support.linked_buckets import LinkWriter
@@ -18,11 +18,11 @@ import os, signal, sys
 from itertools import count
 from pathlib import Path
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import load_cluster
-from objstore.config.inifile import IniFile
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.inifile import IniFile
 from objstore.http.client.peer_identity import calling_as
-from objstore.migrate.versions import convert_versions
-from objstore.node.assembly import internal_pipeline
+from objstore.migrate.upgrade.versions import convert_versions
+from objstore.admin.node.assembly import internal_pipeline
 from objstore.runtime.process import shutdown
 
 etc, bucket, last, numbers = Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]), count(1)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from objstore.backend.consistency.sync_state import SyncState, SyncStateStore
 from objstore.cluster.rebalance.changes import AddDrives, DrainNode, NewDrive
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state.members import read as read_members
@@ -18,28 +19,27 @@ from objstore.cluster.state.ring_manifest import RingSet, digest_of
 from objstore.cluster.trust import join_token as tokens
 from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, ClusterKeyStore
 from objstore.cluster.trust.token_store import TokenRefused, TokenStore
-from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.container.template import ContainerTemplate
 from objstore.core.listing import Selection
 from objstore.core.object_lock import LOCK
-from objstore.db.container import generations, retired
-from objstore.db.container.broker import KIND, ContainerBroker
-from objstore.db.database import Databases
-from objstore.db.file_copy import snapshot
-from objstore.db.quarantine import quarantine
-from objstore.db.replication.inbound import install, install_merged
-from objstore.db.replication.outbound import local_state
+from objstore.core.wire.shard_range import ShardState
 from objstore.replication.databases.removal import remove_unchanged
 from objstore.ring.builder.file import load_builder, save_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import load, save, written
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.block_checksums import BlockHasher
+from objstore.storage.db.container import generations, retired
+from objstore.storage.db.container.broker import KIND, ContainerBroker
+from objstore.storage.db.database import Databases
+from objstore.storage.db.file_copy import snapshot
+from objstore.storage.db.quarantine import quarantine
+from objstore.storage.db.replication.inbound import install, install_merged
+from objstore.storage.db.replication.outbound import local_state
 from objstore.storage.engine import Absent
 from objstore.storage.files.removal import remove_confirmed, remove_partition
 from objstore.storage.files.replica import inventory
 from objstore.storage.outbox.pending import DeferredUpdate
-from objstore.wire.shard_range import ShardState
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
 from tests.support.bit_rot import as_released
 from tests.support.clock import SimClock

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from objstore.core.events.record import ObjectEvent
-from objstore.db.replication.wire_rows import object_row_of
-from objstore.wire.event_queue import QueuedEvent, queued_event
+from objstore.core.wire.event_queue import QueuedEvent, queued_event
+from objstore.storage.db.replication.wire_rows import object_row_of
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
 from tests.crash.test_crash_points import broker_at, made
 from tests.support.databases import NOW

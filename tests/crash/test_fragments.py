@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from objstore.core.errors import DeviceUnavailable
+from objstore.core.wire.fragments import Fragment
 from objstore.storage.resolve import versions_of
-from objstore.wire.fragments import Fragment
 from tests.crash import power_cuts
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
 from tests.crash.test_packed import engine_at, later_engine_at, no_collection

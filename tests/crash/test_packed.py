@@ -7,11 +7,11 @@ import pytest
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.pieces import COPIED_BYTES_MAX
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.staging import StagedBody
 from objstore.runtime.checksum import crc32c
 from objstore.storage.engine import Absent
 from objstore.storage.packed.compaction import MERGE_AFTER_S
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.staging import StagedBody
 from tests.crash import power_cuts
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
 from tests.support.clock import SimClock

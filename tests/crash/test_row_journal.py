@@ -9,13 +9,13 @@ import pytest
 from objstore.container.template import ContainerTemplate
 from objstore.core.listing import Selection
 from objstore.core.part_power import partition_at
-from objstore.db import losses
-from objstore.db.container.broker import KIND, ContainerBroker
-from objstore.db.database import Databases
-from objstore.db.pending import journal
-from objstore.db.replication.summary import build_together
 from objstore.replication.databases.relocation import relocate
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.db import losses
+from objstore.storage.db.container.broker import KIND, ContainerBroker
+from objstore.storage.db.database import Databases
+from objstore.storage.db.pending import journal
+from objstore.storage.db.replication.summary import build_together
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
 from tests.support.databases import LOGGER, NOW, SECRETS, device, row, time_of
 

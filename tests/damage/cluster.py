@@ -17,6 +17,10 @@ from urllib.parse import unquote
 
 import eventlet
 
+from objstore.admin.node import daemons, drive_keeper, identity
+from objstore.admin.node.assembly import build
+from objstore.admin.node.checks import check_cluster_directory
+from objstore.backend.peers.local.objects import LocalObjects
 from objstore.cli.cluster import recovery
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
@@ -25,18 +29,14 @@ from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.setup import init
 from objstore.cluster.status import collect
 from objstore.cluster.status.report import cluster_status
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.core.policy import ErasureScheme
 from objstore.http.client import pool
-from objstore.node import daemons, drive_keeper, identity
-from objstore.node.assembly import build
-from objstore.node.checks import check_cluster_directory
-from objstore.peers.local.objects import LocalObjects
-from objstore.proxy.write import local_staging
+from objstore.proxy.server.write import local_staging
 from objstore.replication import backfill
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.runtime.concurrency import timed_calls
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import prepared
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import expendable

@@ -13,10 +13,10 @@ from typing import NamedTuple
 from zlib import crc32
 
 from objstore.core import pickles
-from objstore.db.location import Location
-from objstore.db.pending.journal import RowJournal
-from objstore.db.pending.records import parse as parse_rows
 from objstore.runtime.checksum import crc32c
+from objstore.storage.db.location import Location
+from objstore.storage.db.pending.journal import RowJournal
+from objstore.storage.db.pending.records import parse as parse_rows
 from objstore.storage.packed import records
 from objstore.storage.packed.records import HEADER, HEADER_BYTES
 from tests.damage.read_errors import readable_bytes

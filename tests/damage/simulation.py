@@ -23,9 +23,9 @@ host.install()
 import eventlet  # noqa: E402  (objstore may be imported only now)
 from greenlet import getcurrent  # noqa: E402
 
-from objstore.config.factories import DAEMON_GROUP, FILTER_GROUP, installed  # noqa: E402
 from objstore.core.policy import ErasureScheme  # noqa: E402
-from objstore.erasure.library import driver_of  # noqa: E402
+from objstore.runtime.config.factories import DAEMON_GROUP, FILTER_GROUP, installed  # noqa: E402
+from objstore.storage.erasure.library import driver_of  # noqa: E402
 from tests.damage import store  # noqa: E402
 from tests.damage.cluster import SimulatedDirectory  # noqa: E402
 from tests.damage.copies import copy_directory  # noqa: E402

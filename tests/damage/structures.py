@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from objstore.db.pending import journal_file
 from objstore.runtime.disk import prepared
+from objstore.storage.db.pending import journal_file
 from tests.damage.contents import log_records, object_path, pending_rows
 
 _FRAMES = {

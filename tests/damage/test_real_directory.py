@@ -2,8 +2,8 @@
 
 import pytest
 
+from objstore.admin.node import daemons
 from objstore.cluster.status.report import daemon_rows
-from objstore.node import daemons
 from tests.damage.catalogue import KINDS, files_of, kind_of, unknown_files
 from tests.damage.damage import Candidates, Damage, Harm
 from tests.damage.structures import Region

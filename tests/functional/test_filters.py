@@ -1,7 +1,7 @@
 """The optional filters, alone and in combination, in an encrypting cluster that has them all.
 
 Operator-only settings (read-only, account rate limits) are set on the storage servers that /endpoints names.
-tests/unit/middleware covers unusual input to these filters.
+tests/unit/proxy/middleware covers unusual input to these filters.
 """
 
 import hmac

@@ -1,6 +1,6 @@
 """Optional features that /info announces: quoted ETags, and accounts as host names.
 
-tests/unit/middleware covers read-only accounts and name checks.
+tests/unit/proxy/middleware covers read-only accounts and name checks.
 """
 
 import pytest

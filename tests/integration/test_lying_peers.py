@@ -10,26 +10,26 @@ from contextlib import ExitStack
 
 import pytest
 
+from objstore.backend.peers.account_rows import AccountRows
+from objstore.backend.peers.batch_client import BatchClient
+from objstore.backend.peers.container_rows import ContainerRows
+from objstore.backend.peers.database_replication import DatabaseLocation, DatabasePeers
+from objstore.backend.peers.direct_client import NO_RESPONSE, DirectClient
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import NodeClient, Reply, Timeouts
+from objstore.backend.peers.object_replication import ReplicateCalls
+from objstore.backend.peers.queue_rows import QueueRows, Removal
 from objstore.container.passes.reconcile.daemon import ContainerPolicies
 from objstore.container.passes.update.daemon import ContainerUpdater
+from objstore.core.wire.expiry_queue import task_of
 from objstore.http.client.pool import ConnectionPool
-from objstore.object.passes.expire.batch import BatchExpirer
+from objstore.jobs.expire.batch import BatchExpirer
 from objstore.object.passes.update.daemon import ObjectUpdater
-from objstore.peers.account_rows import AccountRows
-from objstore.peers.batch_client import BatchClient
-from objstore.peers.container_rows import ContainerRows
-from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
-from objstore.peers.direct_client import NO_RESPONSE, DirectClient
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import NodeClient, Reply, Timeouts
-from objstore.peers.object_replication import ReplicateCalls
-from objstore.peers.queue_rows import QueueRows, Removal
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.outbox import pending
 from objstore.storage.outbox.pending import DeferredUpdate, decode
-from objstore.wire.expiry_queue import task_of
 from tests.support import databases
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.clock import SimClock

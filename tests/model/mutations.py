@@ -3,9 +3,9 @@
 from collections.abc import Callable
 
 from objstore.core.timestamp import ZERO
-from objstore.object_access import copies
-from objstore.object_layer.entries import history
-from objstore.object_layer.replicas import from_entries, headers
+from objstore.proxy.adapter import copies
+from objstore.proxy.object_layer.entries import history
+from objstore.proxy.object_layer.replicas import from_entries, headers
 
 
 def _restore_forgets_its_source() -> None:

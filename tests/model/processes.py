@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from objstore.admin.users.owner import OWNER, set_owner_key
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
 from tests.model.driver import ACCOUNT, POLICIES, Hold, Response
 from tests.model.outcome import Outcome, play
 from tests.model.program import Program

@@ -13,11 +13,11 @@ import eventlet.event
 
 from objstore.admin.site.follower import SiteFollower
 from objstore.admin.site.operations import site_status
-from objstore.container.passes.copier import daemon as copier
-from objstore.container.passes.copier import flow
 from objstore.core.policy import ErasureScheme
 from objstore.http.client.dial import Route
-from objstore.proxy.app import ProxyApp
+from objstore.jobs.copier import daemon as copier
+from objstore.jobs.copier import flow
+from objstore.proxy.server.app import ProxyApp
 from tests.model import simulated_pair
 from tests.model.driver import DAY_S, Hold, Response
 from tests.model.simulated_cluster import KEYS, PORT, SimCluster

@@ -9,8 +9,8 @@ from typing import Any
 
 import eventlet
 
-from objstore.config.inifile import IniFile, read_ini
-from objstore.node.assembly import build, internal_pipeline
+from objstore.admin.node.assembly import build, internal_pipeline
+from objstore.runtime.config.inifile import IniFile, read_ini
 from objstore.runtime.shared_memory import generations
 from tests.model.driver import DAY_S
 from tests.model.spec.store import PART_BYTES_MIN

@@ -12,11 +12,11 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from objstore.admin.node.site import SiteGuard
 from objstore.admin.site import buckets, follower, identities, operations, pairing, store
 from objstore.client import site_messages
 from objstore.cluster.strict_json import Fields
-from objstore.config.site import SITE_ENTRY
-from objstore.node.site import SiteGuard
+from objstore.runtime.config.site import SITE_ENTRY
 from tests.model.driver import ACCOUNT, Response
 
 

@@ -21,8 +21,8 @@ host.install()
 import eventlet  # noqa: E402  (objstore may be imported only now)
 from greenlet import getcurrent  # noqa: E402
 
-from objstore.config.factories import FILTER_GROUP, installed  # noqa: E402
-from objstore.erasure.library import driver_of  # noqa: E402
+from objstore.runtime.config.factories import FILTER_GROUP, installed  # noqa: E402
+from objstore.storage.erasure.library import driver_of  # noqa: E402
 from tests.model.mutations import MUTATIONS  # noqa: E402
 from tests.model.outcome import Outcome, play  # noqa: E402
 from tests.model.program import Program  # noqa: E402

@@ -17,7 +17,7 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from objstore.cluster.local.servers import read_servers
-from objstore.config.cluster import PACKED_MODULE, load_cluster
+from objstore.runtime.config.cluster import PACKED_MODULE, load_cluster
 from tests.promises import answers, everything, features, releases
 from tests.promises.answers import Question, Reply
 from tests.support import encryption, ports

@@ -7,8 +7,8 @@ from typing import Any
 
 from objstore.core.policy import PACKED_BYTES_MAX
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.shard_range import ShardState
 from objstore.storage.inspection import packed_records
-from objstore.wire.shard_range import ShardState
 from tests.support.cluster import Cluster, until
 from tests.support.healing import OneDirectory
 from tests.support.lying_there import Database, Disks

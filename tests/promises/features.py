@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator
 from unittest import mock
 from urllib.parse import quote
 
-from objstore.config.cluster import load_cluster
+from objstore.core.wire import container_info
 from objstore.ring.formats.ring_file import load
-from objstore.wire import container_info
+from objstore.runtime.config.cluster import load_cluster
 from tests.promises import answers
 from tests.promises.answers import Question
 from tests.s3.client import Answer, Client

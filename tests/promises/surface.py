@@ -26,14 +26,8 @@ from typing import Any
 
 import objstore
 from objstore.cli.main import COMMANDS
-from objstore.config import cluster, dispersion, drive_audit
-from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
-from objstore.config.server import ServerSettings
-from objstore.config.settings import Settings
 from objstore.object.passes import watchers
 from objstore.object.passes.dark_data import DarkDataSettings
-from objstore.proxy import routing
-from objstore.proxy.settings import PolicyChoices
 from objstore.runtime.clock import SystemClock
 
 
@@ -46,13 +40,24 @@ def _first(*names: str) -> Any:
 
 
 # Import only what every release has in the same place, and list everything that has moved here.
-IGNORED_SWIFT_KEYS = _first("objstore.config.server:IGNORED_SWIFT_KEYS", "objstore.config.server:LEFT_ALONE")
-ReconReports = _first("objstore.middleware.monitoring.recon:ReconReports", "objstore.middleware.recon:Reports")
-ReconSettings = _first("objstore.middleware.monitoring.recon:ReconSettings", "objstore.middleware.recon:ReconSettings")
+_CONFIG = _first("objstore.runtime.config", "objstore.config").__name__
+_FILTERS = _first("objstore.proxy.middleware", "objstore.middleware").__name__
+_PROXY = _first("objstore.proxy.server", "objstore.proxy").__name__
+IGNORED_SWIFT_KEYS = _first(f"{_CONFIG}.server:IGNORED_SWIFT_KEYS", f"{_CONFIG}.server:LEFT_ALONE")
+PolicyChoices = _first(f"{_PROXY}.settings:PolicyChoices")
+ReconReports = _first(f"{_FILTERS}.monitoring.recon:ReconReports", f"{_FILTERS}.recon:Reports")
+ReconSettings = _first(f"{_FILTERS}.monitoring.recon:ReconSettings", f"{_FILTERS}.recon:ReconSettings")
+ServerSettings = _first(f"{_CONFIG}.server:ServerSettings")
+Settings = _first(f"{_CONFIG}.settings:Settings")
 agent = _first("objstore.cluster.agent.app", "objstore.cluster.agent_app")
-crossdomain = _first("objstore.middleware.web.crossdomain", "objstore.middleware.crossdomain")
-discovery = _first("objstore.proxy.handlers.discovery", "objstore.proxy.discovery")
-healthcheck = _first("objstore.middleware.monitoring.healthcheck", "objstore.middleware.healthcheck")
+cluster = _first(f"{_CONFIG}.cluster")
+crossdomain = _first(f"{_FILTERS}.web.crossdomain", f"{_FILTERS}.crossdomain")
+discovery = _first(f"{_PROXY}.handlers.discovery", f"{_PROXY}.discovery")
+dispersion = _first(f"{_CONFIG}.dispersion")
+drive_audit = _first(f"{_CONFIG}.drive_audit")
+factories = _first(f"{_CONFIG}.factories")
+healthcheck = _first(f"{_FILTERS}.monitoring.healthcheck", f"{_FILTERS}.healthcheck")
+routing = _first(f"{_PROXY}.routing")
 
 ROOT = Path(objstore.__file__).parents[1]
 _SECTIONS: dict[str, type[Settings]] = {
@@ -66,8 +71,6 @@ _SECTIONS: dict[str, type[Settings]] = {
     drive_audit.SECTION: drive_audit.DriveAuditSettings,
 }
 """Those that belong to no factory. N: any number."""
-_MODULES = ("objstore.config.sample", "objstore.config.units")
-"""Run by `python -m`."""
 _VARIABLE = re.compile(r"\b(OBJSTORE|OS|ST)_[A-Z_]+|NOTIFY_SOCKET|WATCHDOG_USEC")
 _ADVISED_VARIABLE = re.compile(r"\b(OBJSTORE_[A-Z_]+)=")
 """The variable of an option is derived from its flag, and appears in the source only if a message names it."""
@@ -193,10 +196,14 @@ def _count(least: int, most: float) -> Offer:
 def _settings() -> Iterator[tuple[str, Offer]]:
     yield from ((f"setting [DEFAULT] {key}", Offer()) for key in IGNORED_SWIFT_KEYS)
     sections = dict(_SECTIONS)
-    factories = installed()
-    for group, head in ((APP_GROUP, "app:"), (FILTER_GROUP, "filter:"), (DAEMON_GROUP, "")):
-        for name in factories.names(group):
-            sections[head + name] = factories.settings_class(group, name) or Settings
+    found = factories.installed()
+    for group, head in (
+        (factories.APP_GROUP, "app:"),
+        (factories.FILTER_GROUP, "filter:"),
+        (factories.DAEMON_GROUP, ""),
+    ):
+        for name in found.names(group):
+            sections[head + name] = found.settings_class(group, name) or Settings
     for section, settings_class in sections.items():
         for key, field in settings_class.keys().items():
             yield f"setting [{section}] {key}", _setting(field)
@@ -233,7 +240,7 @@ def _routes() -> Iterator[tuple[str, Offer]]:
     with tempfile.TemporaryDirectory() as swift_dir:
         Path(swift_dir, cluster.FILE_NAME).write_text("[swift-hash]\nswift_hash_path_suffix = any\n")
         for kind in ("account", "container", "object"):
-            factory = installed().load(APP_GROUP, kind)
+            factory = factories.installed().load(factories.APP_GROUP, kind)
             assert factory is not None
             for method in factory({"swift_dir": swift_dir})._handlers:
                 yield f"route {kind} server {method}", Offer()
@@ -253,7 +260,6 @@ def _variables() -> Iterator[tuple[str, Offer]]:
 
 def _python_names() -> Iterator[tuple[str, Offer]]:
     """Those that documentation gives to people who change an installation, and to writers of audit watchers."""
-    yield from ((f"module {name}", Offer()) for name in _MODULES if importlib.util.find_spec(name))
     for name in ("KEEP", "DELETE", "QUARANTINE", "GROUP"):
         value = getattr(watchers, name)
         yield f"python {watchers.__name__}.{name}", Offer(value, value.__eq__)

@@ -4,10 +4,10 @@ import time
 
 import pytest
 
+from objstore.admin.node.daemons import plans
+from objstore.backend.daemon.audit_record import verification_of
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import scan_servers
-from objstore.daemon.audit_record import verification_of
-from objstore.node.daemons import plans
 from tests.promises import directories, everything, features
 from tests.support.cluster import Cluster, objstore, until
 

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from objstore.cluster.recovery.sealed_copy import read_copy
-from objstore.config.cluster import load_cluster
+from objstore.runtime.config.cluster import load_cluster
 from tests.promises import answers, directories, features, releases, upgraded
 from tests.support import records
 from tests.support.cluster import until

@@ -6,10 +6,10 @@ from contextlib import ExitStack
 import pytest
 
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import load_cluster
 from objstore.core.uploads import hidden_container
 from objstore.http.client.peer_identity import calling_as
-from objstore.proxy.app import app_factory
+from objstore.proxy.server.app import app_factory
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.process import shutdown
 from tests.promises.test_directories import NAMES
 from tests.promises.upgraded import stored_cluster

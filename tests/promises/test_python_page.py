@@ -10,9 +10,9 @@ from importlib import invalidate_caches
 
 import pytest
 
-from objstore.config.inifile import read_ini
-from objstore.config.loader import load_app
 from objstore.object.passes.watchers import KEEP, SeenObject, load_watchers
+from objstore.runtime.config.inifile import read_ini
+from objstore.runtime.config.loader import load_app
 from tests.promises import python_api, python_promises
 from tests.support.objects import make_address, ts
 from tests.support.storage_nodes import ProxyClient, StorageNodes

@@ -10,11 +10,11 @@ from objstore.cluster.configuration import record as config_record
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
 from objstore.cluster.local.upgrade_record import BLOCK_CHECKSUMS, DATABASE_CHECKSUMS, read_record
-from objstore.config.cluster import PACKED_MODULE
 from objstore.core.upgrade_steps import ALL_STEPS, RETIRED_KEYS
-from objstore.migrate import checks, local
-from objstore.migrate.machine import Machine, refuse_exemptions
+from objstore.migrate.upgrade import checks, local
+from objstore.migrate.upgrade.machine import Machine, refuse_exemptions
 from objstore.ring.identity import format_mark
+from objstore.runtime.config.cluster import PACKED_MODULE
 from objstore.runtime.process.supervisor import CannotStart
 from tests.promises.upgraded import fingerprints
 from tests.support.cluster import Cluster, objstore

@@ -12,12 +12,12 @@ from urllib.parse import unquote
 
 import pytest
 
-from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import version_name, versions_container
-from objstore.migrate import local
-from objstore.migrate.machine import Machine
+from objstore.migrate.upgrade import local
+from objstore.migrate.upgrade.machine import Machine
 from objstore.ring.identity import format_mark
+from objstore.runtime.config.cluster import load_cluster
 from tests.promises import directories, releases, upgraded
 from tests.promises.test_upgrade import installed
 from tests.promises.upgraded import fingerprints, status_of, stored_cluster
@@ -50,7 +50,7 @@ def test_a_dry_run_states_the_plan_and_changes_nothing(tmp_path):
 
 
 def test_a_long_conversion_is_referred_to_the_online_commands(tmp_path, monkeypatch):
-    monkeypatch.setattr("objstore.migrate.survey._VERSIONS_PER_S", 0.001)
+    monkeypatch.setattr("objstore.migrate.upgrade.survey._VERSIONS_PER_S", 0.001)
     output = objstore("upgrade", directories.unpack(releases.OLDEST, tmp_path), "--dry-run")[1]
     assert "over 15 minutes" in output and "objstore bucket convert BUCKET --account ACCOUNT --to native" in output
 

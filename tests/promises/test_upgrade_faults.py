@@ -8,10 +8,10 @@ import pytest
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
 from objstore.cluster.local.upgrade_record import BLOCK_CHECKSUMS, KeptBucket, UpgradeRecord, change_record, read_record
 from objstore.core.upgrade_steps import ALL_STEPS, MACHINE_STEPS, UpgradeStep
-from objstore.migrate import background, buckets, local, procedure
-from objstore.migrate.machine import Machine, UpgradeRefused
-from objstore.migrate.members import ClusterState, MemberState
-from objstore.migrate.procedure import Upgrade, UpgradeProgress
+from objstore.migrate.upgrade import background, buckets, local, procedure
+from objstore.migrate.upgrade.machine import Machine, UpgradeRefused
+from objstore.migrate.upgrade.members import ClusterState, MemberState
+from objstore.migrate.upgrade.procedure import Upgrade, UpgradeProgress
 from objstore.ring.identity import format_mark
 from tests.promises import releases
 from tests.promises.test_upgrade_command import UNCHANGED, WITH_FEATURES, run

@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from objstore.config.cluster import load_cluster
+from objstore.runtime.config.cluster import load_cluster
 from tests.promises import releases, upgraded
 from tests.promises.test_upgrade import installed, start_three, wait_until_in_sync
 from tests.promises.upgraded import fingerprints

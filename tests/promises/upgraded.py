@@ -4,10 +4,10 @@ import hashlib
 import json
 import time
 
-from objstore.config.cluster import PACKED_MODULE, load_cluster
 from objstore.core.upgrade_steps import ALL_STEPS, RETIRED_KEYS
-from objstore.migrate.machine import Machine
-from objstore.migrate.survey import survey
+from objstore.migrate.upgrade.machine import Machine
+from objstore.migrate.upgrade.survey import survey
+from objstore.runtime.config.cluster import PACKED_MODULE, load_cluster
 from objstore.runtime.disk import sql_header
 from objstore.runtime.disk.sql_header import PageFormat
 from tests.promises import answers, directories, everything, features

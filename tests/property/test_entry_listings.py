@@ -9,18 +9,18 @@ from types import SimpleNamespace
 import pytest
 
 from objstore.core.entries import key_of
-from objstore.db import rows as stored_rows
-from objstore.db.container import current
-from objstore.db.container.listing import read_listing, read_page
-from objstore.db.container.stat import read_info
-from objstore.db.merge import merge_objects
-from objstore.db.rows import merge_object_rows
+from objstore.core.wire.container_info import SHARD_GENERATION
+from objstore.core.wire.shard_routes import ShardRoutes, Span
 from objstore.http.wsgi.response import Response
-from objstore.proxy.shards import merged_rows
-from objstore.proxy.shards.listing import ShardedListing
-from objstore.proxy.shards.reads import ShardListing, ShardReads
-from objstore.wire.container_info import SHARD_GENERATION
-from objstore.wire.shard_routes import ShardRoutes, Span
+from objstore.proxy.server.shards import merged_rows
+from objstore.proxy.server.shards.listing import ShardedListing
+from objstore.proxy.server.shards.reads import ShardListing, ShardReads
+from objstore.storage.db import rows as stored_rows
+from objstore.storage.db.container import current
+from objstore.storage.db.container.listing import read_listing, read_page
+from objstore.storage.db.container.stat import read_info
+from objstore.storage.db.merge import merge_objects
+from objstore.storage.db.rows import merge_object_rows
 from tests.support.entry_rows import (
     database,
     expected_page,

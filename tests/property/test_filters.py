@@ -13,13 +13,13 @@ from objstore.http.archives.decompress import FORMATS
 from objstore.http.archives.tar import ArchiveError, members
 from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.form_data import FormError
-from objstore.middleware.bulk.filter import Bulk, BulkSettings
-from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
-from objstore.middleware.signed.form_parser import Form
-from objstore.middleware.signed.formpost import Formpost, FormpostSettings
-from objstore.middleware.signed.tempurl import Tempurl, TempurlSettings
-from objstore.middleware.signed.tempurl_signature import TempUrlParameters, parse_expiry
-from objstore.middleware.web.directory_page import DirectoryPage, SiteConfig, render
+from objstore.proxy.middleware.bulk.filter import Bulk, BulkSettings
+from objstore.proxy.middleware.catch_errors import CatchErrors, CatchErrorsSettings
+from objstore.proxy.middleware.signed.form_parser import Form
+from objstore.proxy.middleware.signed.formpost import Formpost, FormpostSettings
+from objstore.proxy.middleware.signed.tempurl import Tempurl, TempurlSettings
+from objstore.proxy.middleware.signed.tempurl_signature import TempUrlParameters, parse_expiry
+from objstore.proxy.middleware.web.directory_page import DirectoryPage, SiteConfig, render
 from tests.support import bounds
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send

@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
+from objstore.backend.consistency.fault_tolerance import object_tolerance
 from objstore.cluster.policies.layout import measured_layout, predicted_layout
 from objstore.cluster.rebalance.changes import AddDrives, DrainDrive, NewDrive, RemoveDrive, ReplaceDrive
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.consistency.fault_tolerance import object_tolerance
 from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load
 from tests.support.clock import SimClock

@@ -8,10 +8,10 @@ from hypothesis import strategies as st
 
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp, encode
-from objstore.db.container.shards import merge_shard
-from objstore.db.merge import ContainerRow, merge_container, merge_object, split_bytes
-from objstore.db.metadata import merged
-from objstore.wire.shard_range import ShardRange
+from objstore.core.wire.shard_range import ShardRange
+from objstore.storage.db.container.shards import merge_shard
+from objstore.storage.db.merge import ContainerRow, merge_container, merge_object, split_bytes
+from objstore.storage.db.metadata import merged
 
 TICKS = st.integers(170_000_000_000_000, 170_000_000_000_006)
 

@@ -10,13 +10,13 @@ from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.response import Response
-from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
-from objstore.middleware.objects.dlo import Dlo, DloSettings
-from objstore.middleware.objects.slo.filter import Slo
-from objstore.middleware.objects.slo.settings import SloSettings
-from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
-from objstore.middleware.objects.versioning.filter import VersionedWrites
-from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.proxy.middleware.catch_errors import CatchErrors, CatchErrorsSettings
+from objstore.proxy.middleware.objects.dlo import Dlo, DloSettings
+from objstore.proxy.middleware.objects.slo.filter import Slo
+from objstore.proxy.middleware.objects.slo.settings import SloSettings
+from objstore.proxy.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.proxy.middleware.objects.versioning.filter import VersionedWrites
+from objstore.proxy.middleware.objects.versioning.settings import VersionedWritesSettings
 from tests.support import bounds
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send

@@ -10,12 +10,12 @@ from objstore.core.limits import Limits
 from objstore.http.protocol.head import HeadError
 from objstore.http.protocol.proxy_line import client_address
 from objstore.http.wsgi.environ import INFO
-from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
-from objstore.middleware.limits.name_check import NameCheck, NameCheckSettings
-from objstore.middleware.limits.read_only import ReadOnly, ReadOnlySettings
-from objstore.middleware.objects.copy import CopyFilter
-from objstore.middleware.web.cname_lookup import CnameLookup, CnameLookupSettings
-from objstore.middleware.web.domain_remap import DomainRemap, DomainRemapSettings
+from objstore.proxy.middleware.catch_errors import CatchErrors, CatchErrorsSettings
+from objstore.proxy.middleware.limits.name_check import NameCheck, NameCheckSettings
+from objstore.proxy.middleware.limits.read_only import ReadOnly, ReadOnlySettings
+from objstore.proxy.middleware.objects.copy import CopyFilter
+from objstore.proxy.middleware.web.cname_lookup import CnameLookup, CnameLookupSettings
+from objstore.proxy.middleware.web.domain_remap import DomainRemap, DomainRemapSettings
 from objstore.runtime.net.dns_query import Alias, DnsQueryFailed
 from tests.support import bounds
 from tests.support.infos import FixedInfos

@@ -13,7 +13,6 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from objstore.authz import swift_acl
 from objstore.core import listing
 from objstore.core.errors import BadRequest
 from objstore.core.http import accept, conditional, ranges
@@ -23,10 +22,11 @@ from objstore.core.quota import is_settable, limit_of
 from objstore.core.row_etag import joined, split
 from objstore.core.signatures import Signature
 from objstore.core.sync_realms import Realms, SyncAuth
-from objstore.middleware.auth.tempauth.tokens import TokenKeys
-from objstore.middleware.objects.slo import client_manifest
-from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
-from objstore.proxy.handlers.expiry import delete_at
+from objstore.proxy.authz import swift_acl
+from objstore.proxy.middleware.auth.tempauth.tokens import TokenKeys
+from objstore.proxy.middleware.objects.slo import client_manifest
+from objstore.proxy.middleware.objects.slo.manifest import BrokenManifest, SloManifest
+from objstore.proxy.server.handlers.expiry import delete_at
 from tests.support import bounds
 
 LINE = Limits().max_header_size

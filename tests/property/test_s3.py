@@ -11,14 +11,14 @@ from hypothesis import strategies as st
 
 from objstore.core.errors import BadRequest
 from objstore.http.s3_documents import document
-from objstore.s3.auth.payload import AwsChunkedReader, Payload
-from objstore.s3.auth.signature_v4 import canonical_query
-from objstore.s3.protocol.documents import parsed
-from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.query import Query
+from objstore.proxy.s3.auth.payload import AwsChunkedReader, Payload
+from objstore.proxy.s3.auth.signature_v4 import canonical_query
+from objstore.proxy.s3.protocol.documents import parsed
+from objstore.proxy.s3.protocol.errors import S3Error
+from objstore.proxy.s3.protocol.query import Query
 from tests.s3.signing import unsigned_chunks
 from tests.support import bounds
-from tests.unit.s3.world import OK, World
+from tests.unit.proxy.s3.world import OK, World
 
 quick = settings(deadline=None, max_examples=100)
 NOW = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())

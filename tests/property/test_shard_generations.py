@@ -7,10 +7,10 @@ from itertools import permutations
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.db.container import generations, shards
-from objstore.db.container.stat_changes import initialize
+from objstore.core.wire.shard_range import ShardState
 from objstore.runtime.disk.sql import Connection
-from objstore.wire.shard_range import ShardState
+from objstore.storage.db.container import generations, shards
+from objstore.storage.db.container.stat_changes import initialize
 
 ROOT = "a/c"
 

@@ -12,18 +12,18 @@ import pytest
 
 from objstore.core.listing import Selection
 from objstore.core.undo import NEXT_MARKER
-from objstore.db import listing_row
-from objstore.db.container import schema
-from objstore.db.container.listing import read_listing
+from objstore.core.wire.container_info import SHARD_GENERATION
+from objstore.core.wire.request import MAY_END_EARLY
+from objstore.core.wire.shard_routes import ShardRoutes, Span
 from objstore.http.wsgi.response import Response
-from objstore.proxy.shards import listing
-from objstore.proxy.shards.listing import ShardedListing
-from objstore.proxy.shards.page import ShardedPage
-from objstore.proxy.shards.reads import ShardListing, ShardReads, ShardUnavailable
+from objstore.proxy.server.shards import listing
+from objstore.proxy.server.shards.listing import ShardedListing
+from objstore.proxy.server.shards.page import ShardedPage
+from objstore.proxy.server.shards.reads import ShardListing, ShardReads, ShardUnavailable
 from objstore.runtime.disk.sql import Connection
-from objstore.wire.container_info import SHARD_GENERATION
-from objstore.wire.request import MAY_END_EARLY
-from objstore.wire.shard_routes import ShardRoutes, Span
+from objstore.storage.db import listing_row
+from objstore.storage.db.container import schema
+from objstore.storage.db.container.listing import read_listing
 
 
 class Shards:

@@ -6,11 +6,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from objstore.core.listing import Selection
-from objstore.db import listing_row
-from objstore.db.connection import chexor
-from objstore.db.container.listing import read_listing
-from objstore.db.container.schema import create_tables
 from objstore.runtime.disk.sql import Connection
+from objstore.storage.db import listing_row
+from objstore.storage.db.connection import chexor
+from objstore.storage.db.container.listing import read_listing
+from objstore.storage.db.container.schema import create_tables
 
 NAME = st.text(alphabet="a/b-\0\ud7ff\U0010ffff", min_size=1, max_size=6)
 MARK = st.text(alphabet="a/b-\U0010ffff", max_size=3)

@@ -19,9 +19,6 @@ from contextlib import suppress
 
 import pytest
 
-from objstore.authz.policy.conditions import read_conditions
-from objstore.authz.policy.document import POLICY_BYTES_MAX
-from objstore.authz.policy.wildcards import matches, resolved
 from objstore.core.errors import DomainError
 from objstore.http.archives.tar import ArchiveError, members
 from objstore.http.protocol.framing import ChunkedDecoder, FramingLimits, LengthDecoder
@@ -30,13 +27,16 @@ from objstore.http.server.input import RequestInput
 from objstore.http.server.yielding import YieldingBody
 from objstore.http.transport.body_reader import BodyReader
 from objstore.http.wsgi.form_data import FormError
-from objstore.middleware.objects.slo import client_manifest
-from objstore.middleware.signed.form_parser import Form
+from objstore.proxy.authz.policy.conditions import read_conditions
+from objstore.proxy.authz.policy.document import POLICY_BYTES_MAX
+from objstore.proxy.authz.policy.wildcards import matches, resolved
+from objstore.proxy.middleware.objects.slo import client_manifest
+from objstore.proxy.middleware.signed.form_parser import Form
+from objstore.proxy.s3.auth.payload import AwsChunkedReader, Payload
+from objstore.proxy.s3.protocol import control_characters, cors_rules
+from objstore.proxy.s3.protocol.documents import BODY_BYTES_MAX, parsed
+from objstore.proxy.s3.protocol.errors import S3Error
 from objstore.runtime.concurrency.bounded_map import bounded_map
-from objstore.s3.auth.payload import AwsChunkedReader, Payload
-from objstore.s3.protocol import control_characters, cors_rules
-from objstore.s3.protocol.documents import BODY_BYTES_MAX, parsed
-from objstore.s3.protocol.errors import S3Error
 from tests.support import bounds
 from tests.support.http import running_server
 

@@ -19,15 +19,14 @@ class Part:
 
 GROUPS = {
     "promises": "tests/promises",
-    "integration": "tests/integration --ignore=tests/integration/proxy --ignore=tests/integration/middleware "
-    "--ignore=tests/integration/s3",
-    "filters": "tests/integration/middleware tests/integration/s3",
+    "integration": "tests/integration --ignore=tests/integration/proxy",
+    "filters": "tests/integration/proxy/middleware tests/integration/proxy/s3",
     "cluster": "tests/cluster",
     "functional": "tests/functional",
     "generated": "tests/model tests/sim tests/damage tests/authorization tests/crash tests/property",
     "unit": "tests/unit",
     "s3": "tests/s3",
-    "proxy": "tests/integration/proxy",
+    "proxy": "tests/integration/proxy/server",
     "clients": "tests/clients tests/installation",
     "browser": "tests/browser",
 }

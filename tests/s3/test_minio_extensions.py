@@ -1,4 +1,4 @@
-"""MinIO's extensions together with encryption, presigned URLs and forms. tests/integration/s3 has their other rules."""
+"""MinIO's extensions together with encryption, presigned URLs and forms. tests/integration/proxy/s3 has the rest."""
 
 import io
 import tarfile

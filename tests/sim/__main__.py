@@ -27,7 +27,7 @@ from tests.sim import host
 host.install()
 
 from objstore.core.policy import ErasureScheme  # noqa: E402  (objstore may be imported only now)
-from objstore.erasure.library import driver_of  # noqa: E402
+from objstore.storage.erasure.library import driver_of  # noqa: E402
 from tests.sim.fragment_scenarios import SCENARIOS  # noqa: E402
 from tests.sim.mutations import MUTATIONS  # noqa: E402
 from tests.sim.new_cluster import CONSISTENCY  # noqa: E402

@@ -15,8 +15,8 @@ from typing import Any
 import eventlet
 import eventlet.event
 
-from objstore.container.passes.move.scan import MoveScan
-from objstore.peers.shards import ShardPeers
+from objstore.backend.peers.shards import ShardPeers
+from objstore.jobs.move.scan import MoveScan
 from tests.sim.host import HOST
 from tests.sim.nodes import MOVER, RECONCILER, REPLICATORS, SHARDER, Node
 from tests.sim.s3_requests import S3Requests

@@ -18,13 +18,13 @@ from typing import Any
 
 import eventlet
 
-from objstore.consistency import object_forms
-from objstore.container.passes.move import daemon
+from objstore.backend.consistency import object_forms
 from objstore.core.errors import DomainError
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.moves import MOVES
-from objstore.proxy.handlers.object_change import ObjectChanges
-from objstore.proxy.mover import conversion
+from objstore.jobs.move import daemon
+from objstore.proxy.server.handlers.object_change import ObjectChanges
+from objstore.proxy.server.mover import conversion
 from objstore.runtime.shared_memory import generations
 from tests.sim.clients import ACCOUNT
 from tests.sim.conversation import CHURNED, CLIENTS, STAYS, Conversation, Request

@@ -16,9 +16,9 @@ from objstore.core.row_etag import PLACED, STORAGE_CLASS
 from objstore.core.stubs import BODIES_ACCOUNT, BodyContainer, Stub
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.moves import MOVES
-from objstore.object_access.listing_rows import pop_parameters, rewrite_listing
-from objstore.proxy.handlers.stub_put import CLASS_KEY
-from objstore.proxy.mover import transition
+from objstore.proxy.adapter.listing_rows import pop_parameters, rewrite_listing
+from objstore.proxy.server.handlers.stub_put import CLASS_KEY
+from objstore.proxy.server.mover import transition
 from tests.sim import buckets
 from tests.sim.clients import ACCOUNT
 from tests.sim.conversation import CHURNED, STAYS

@@ -13,16 +13,16 @@ from xml.etree.ElementTree import fromstring
 import eventlet
 import eventlet.event
 
+from objstore.core.wire.container_change import ABANDONED_S
 from objstore.http.wsgi.request import Request
 from objstore.object.updates.held_rows import HOLD_S
-from objstore.proxy.consistency.container_deletion import ContainerDeletions
-from objstore.proxy.consistency.container_write import ContainerWrites
-from objstore.proxy.handlers import object_write
-from objstore.proxy.write.batched_write import BatchedWrite
-from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.server.consistency.container_deletion import ContainerDeletions
+from objstore.proxy.server.consistency.container_write import ContainerWrites
+from objstore.proxy.server.handlers import object_write
+from objstore.proxy.server.write.batched_write import BatchedWrite
+from objstore.proxy.server.write.replicated_write import ReplicatedWrite
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.shared_memory import generations
-from objstore.wire.container_change import ABANDONED_S
 from tests.sim.s3_requests import S3Requests, document_of
 from tests.sim.upload_races import completion_of
 from tests.sim.world import Proxy, World

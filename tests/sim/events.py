@@ -16,18 +16,18 @@ from typing import Any
 
 import eventlet
 
-from objstore.container.passes.notify.delivery import TargetDelivery
-from objstore.container.passes.notify.senders.interface import EventMessage, SendFailure
-from objstore.container.passes.notify.settings import ContainerNotifierSettings
 from objstore.core.events.record import sequencer
 from objstore.core.events.rules import NOTIFICATIONS, NotificationRule, dump_notification_rules
 from objstore.core.events.targets import EventTarget
 from objstore.core.long_values import split_long_value
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.event_queue import target_row
 from objstore.http.wsgi.events import EVENTS
 from objstore.http.wsgi.internal_client import InternalClient
+from objstore.jobs.notify.delivery import TargetDelivery
+from objstore.jobs.notify.senders.interface import EventMessage, SendFailure
+from objstore.jobs.notify.settings import ContainerNotifierSettings
 from objstore.runtime.clock import SystemClock
-from objstore.wire.event_queue import target_row
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.faults import Faults
 from tests.sim.history import History

@@ -3,18 +3,18 @@
 from collections.abc import Callable
 from typing import Any
 
-from objstore.consistency.fragment_quorum import FragmentQuorum
-from objstore.erasure import decoder
+from objstore.backend.consistency.fragment_quorum import FragmentQuorum
+from objstore.core.wire.fragments import DISCARD, commit_headers
 from objstore.object import verification
 from objstore.object.passes.reconstruct.catch_up import CatchUpCheck
 from objstore.object.passes.reconstruct.transfers import FragmentTransfers
 from objstore.object.passes.replicate.transfer import TransferResult
-from objstore.proxy.policy_types import erasure_writer
-from objstore.proxy.write import fragment_write
+from objstore.proxy.server.policy_types import erasure_writer
+from objstore.proxy.server.write import fragment_write
 from objstore.replication.fragments import rebuild
 from objstore.replication.fragments.settle import Settlement
 from objstore.replication.objects import ssync_sender
-from objstore.wire.fragments import DISCARD, commit_headers
+from objstore.storage.erasure import decoder
 
 
 def _one_phase() -> None:

@@ -8,14 +8,14 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
-from objstore.consistency.sync_state import SyncStateStore
-from objstore.erasure.encoder import encode_whole
+from objstore.backend.consistency.sync_state import SyncStateStore
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import StoredObject
 from objstore.storage.engines import EngineContext, engines_for
+from objstore.storage.erasure.encoder import encode_whole
 from objstore.storage.resolve import LiveSet, hash_parts, resolve, versions_of
 from tests.sim.disk import SimFs
 from tests.sim.nodes import Node

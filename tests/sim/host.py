@@ -436,8 +436,8 @@ def _crc_of(path: str) -> int:
 
 def _install_looks() -> None:
     """Files have real modification times, so a signature has a database's contents and first-seen time instead."""
-    from objstore.db import losses, on_disk
-    from objstore.db.pending import journal
+    from objstore.storage.db import losses, on_disk
+    from objstore.storage.db.pending import journal
 
     plain = on_disk.file_signature
     first_seen_ns: dict[tuple[str, Any], int] = {}
@@ -461,7 +461,7 @@ def _install_looks() -> None:
 
 def _install_journals() -> None:
     """What a process has read of a row journal ends with that process."""
-    from objstore.db.pending import journal
+    from objstore.storage.db.pending import journal
 
     def journal_at(device_path: str, datadir: str) -> Any:
         known = {} if (process := current_process()) is None else process.journals
@@ -476,9 +476,9 @@ def _install_stamps() -> None:
     """For the same reason, a change token is derived from a directory's contents. The real file count is
     meaningless."""
     from objstore.core.change_tokens import TOKEN_BYTES
-    from objstore.db import location
-    from objstore.db.pending import journal
     from objstore.runtime.disk import change_tokens
+    from objstore.storage.db import location
+    from objstore.storage.db.pending import journal
 
     def stamp_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
         found = contents_of(directory), journal_rows_of(*directory.rsplit("/", 2))

@@ -19,15 +19,15 @@ from typing import Any
 import eventlet
 from greenlet import GreenletExit
 
-from objstore.config.cluster import load_cluster
-from objstore.container.passes.lifecycle import daemon, removal
-from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.runner import Runner, Schedule
 from objstore.core.lifecycle.rules import DAY_S, STORED, LifecycleRule, LifecycleRules
 from objstore.core.long_values import split_long_value
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.runner import Runner, Schedule
+from objstore.jobs.lifecycle import daemon, removal
+from objstore.jobs.lifecycle.settings import ContainerLifecycleSettings
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.devices import Devices
 from tests.sim.clients import ACCOUNT
 from tests.sim.faults import Faults

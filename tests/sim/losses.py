@@ -10,7 +10,7 @@ from typing import Any
 
 import eventlet
 
-from objstore.proxy.write.batched_write import BatchedWrite
+from objstore.proxy.server.write.batched_write import BatchedWrite
 from tests.sim.clients import ACCOUNT, CONTAINERS, OBJECTS, Clients
 from tests.sim.faults import Fault, Faults
 from tests.sim.history import Fate

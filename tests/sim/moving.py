@@ -17,8 +17,8 @@ from collections.abc import Iterator, Sequence
 
 import eventlet
 
+from objstore.backend.consistency.sync_state import mark_stale
 from objstore.cluster.health.convergence import clean_jobs
-from objstore.consistency.sync_state import mark_stale
 from objstore.ring.builder.new_device import NewDevice
 from objstore.ring.reload import CHECK_INTERVAL_S
 from tests.sim.conversation import STAYS, Request

@@ -9,20 +9,19 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from objstore.account.passes.reap import AccountReaper
-from objstore.consistency import in_sync_replicas, write_quorum
-from objstore.consistency.quorum import quorum_size
-from objstore.consistency.sync_state import SyncState, SyncStateStore
-from objstore.consistency.write_quorum import WriteQuorum
+from objstore.backend.consistency import in_sync_replicas, write_quorum
+from objstore.backend.consistency.quorum import quorum_size
+from objstore.backend.consistency.sync_state import SyncState, SyncStateStore
+from objstore.backend.consistency.write_quorum import WriteQuorum
 from objstore.container.account_update import AccountUpdates
-from objstore.container.passes.notify import delivery
 from objstore.container.passes.reconcile.daemon import ContainerReconciler
 from objstore.core.timestamp import ZERO
-from objstore.db import damage, rows
-from objstore.db.location import Location
-from objstore.db.pending.journal import RowJournal
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.consistency.times import DatabaseDigest
 from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.response import Response
+from objstore.jobs.notify import delivery
+from objstore.jobs.reap.accounts import AccountReaper
 from objstore.object import context, verification
 from objstore.object.handlers.put import PutHandler
 from objstore.object.passes.replicate import handoff
@@ -30,18 +29,21 @@ from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferR
 from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.object.updates.held_rows import HeldRows
-from objstore.proxy.consistency import database_timestamps
-from objstore.proxy.filter_services.event_queues import EventQueues
-from objstore.proxy.handlers import object_change
-from objstore.proxy.handlers.object_change import ObjectChanges
-from objstore.proxy.info_cache import InfoCache
-from objstore.proxy.read import object_quorum
-from objstore.proxy.write import timestamps
-from objstore.proxy.write.batched_write import BatchedWrite
+from objstore.proxy.server.consistency import database_timestamps
+from objstore.proxy.server.filter_services.event_queues import EventQueues
+from objstore.proxy.server.handlers import object_change
+from objstore.proxy.server.handlers.object_change import ObjectChanges
+from objstore.proxy.server.info_cache import InfoCache
+from objstore.proxy.server.read import object_quorum
+from objstore.proxy.server.write import timestamps
+from objstore.proxy.server.write.batched_write import BatchedWrite
 from objstore.replication.databases import healing, replicator
 from objstore.ring import moves
 from objstore.runtime import green
 from objstore.storage import resolve
+from objstore.storage.db import damage, rows
+from objstore.storage.db.location import Location
+from objstore.storage.db.pending.journal import RowJournal
 from objstore.storage.packed import keys as packed_keys
 from objstore.storage.packed.batch import RecordWrites
 from objstore.storage.packed.compaction import Compaction
@@ -49,8 +51,6 @@ from objstore.storage.packed.promises import PromiseChanges
 from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import Promise, WriteAdmission
 from objstore.storage.reclaim import CleaningRules
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.consistency.times import DatabaseDigest
 from tests.sim import (
     buckets,
     classes,

@@ -6,7 +6,7 @@ It is read from the swift.conf that objstore itself writes, so it follows when a
 from configparser import ConfigParser
 
 from objstore.cluster.setup.ini_templates import swift_conf
-from objstore.config.cluster import OWN_SECTION
+from objstore.runtime.config.cluster import OWN_SECTION
 
 _parser = ConfigParser(interpolation=None)
 _parser.read_string(swift_conf("prefix", "suffix", ["default"]))

@@ -12,23 +12,23 @@ import eventlet
 import eventlet.semaphore
 
 from objstore.account.app import app_factory as account_factory
-from objstore.config.cluster import load_cluster
-from objstore.config.factories import DAEMON_GROUP, installed
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.runner import Runner, Schedule
 from objstore.container.app import app_factory as container_factory
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.runner import Runner, Schedule
-from objstore.db import second_copy
-from objstore.db.location import Location
-from objstore.db.quarantine import quarantine
 from objstore.object.app import app_factory as object_factory
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
-from objstore.proxy.app import app_factory as proxy_factory
+from objstore.proxy.server.app import app_factory as proxy_factory
 from objstore.ring.part_powers import part_powers
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.factories import DAEMON_GROUP, installed
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
+from objstore.storage.db import second_copy
+from objstore.storage.db.location import Location
+from objstore.storage.db.quarantine import quarantine
 from objstore.storage.engines import EngineContext, engines_for
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST, Ended, Process

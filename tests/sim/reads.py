@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 import eventlet
 
-from objstore.middleware.objects.copy import filter_factory as copy_factory
+from objstore.proxy.middleware.objects.copy import filter_factory as copy_factory
 from objstore.runtime.shared_memory import generations
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import CLIENTS, Answer, Conversation, Script

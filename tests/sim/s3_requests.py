@@ -8,8 +8,8 @@ from xml.etree.ElementTree import Element, fromstring
 import eventlet
 from greenlet import GreenletExit
 
-from objstore.proxy.handlers.object_change import ObjectChange, ObjectChanges
-from objstore.proxy.policy_types.interface import ObjectWriter
+from objstore.proxy.server.handlers.object_change import ObjectChange, ObjectChanges
+from objstore.proxy.server.policy_types.interface import ObjectWriter
 from tests.s3.signing import Signer, sha256
 from tests.sim.host import HOST, Ended
 from tests.sim.world import Proxy

@@ -19,13 +19,13 @@ from typing import Any
 
 import eventlet
 
+from objstore.backend.peers.shards import ShardPeers
 from objstore.core.names import SHARDS_PREFIX
-from objstore.peers.shards import ShardPeers
-from objstore.proxy.shards.write_rule import WriteRule
+from objstore.core.wire.shard_range import ShardState
+from objstore.core.wire.shard_routes import ShardRoutes
+from objstore.proxy.server.shards.write_rule import WriteRule
 from objstore.runtime.disk.sql import Connection
 from objstore.runtime.shared_memory import generations
-from objstore.wire.shard_range import ShardState
-from objstore.wire.shard_routes import ShardRoutes
 from tests.sim.buckets import STREAMED, SlowBody
 from tests.sim.clients import ACCOUNT
 from tests.sim.conversation import CHURNED, CLIENTS, STAYS, Conversation, Request

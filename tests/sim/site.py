@@ -8,26 +8,26 @@ from typing import Any
 import eventlet
 from greenlet import GreenletExit
 
-from objstore.config.cluster import load_cluster
-from objstore.container.passes.copier import daemon
-from objstore.container.passes.copier.settings import ContainerCopierSettings
-from objstore.copying.stores import SourceUnavailable
-from objstore.copying.targets import open_target
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.runner import Runner, Schedule
+from objstore.client.copying.stores import SourceUnavailable
+from objstore.client.copying.targets import open_target
 from objstore.core.bucket_replication.rules import ReplicationRule, ReplicationRules, replication_sysmeta
 from objstore.core.bucket_replication.targets import OBJSTORE, ReplicationTarget
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.runner import Runner, Schedule
+from objstore.core.wire.object_read import CHANGED
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
 from objstore.http.wsgi.subrequest import call
-from objstore.object_layer.replicas.source import LocalSource
-from objstore.replication.buckets.service import replication_of
-from objstore.replication.buckets.state import ReplicationUnavailable
+from objstore.jobs.copier import daemon
+from objstore.jobs.copier.settings import ContainerCopierSettings
+from objstore.proxy.bucket_replication.service import replication_of
+from objstore.proxy.bucket_replication.state import ReplicationUnavailable
+from objstore.proxy.object_layer.replicas.source import LocalSource
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.shared_memory import generations
-from objstore.wire.object_read import CHANGED
 from tests.s3.signing import Signer, sha256
 from tests.sim.host import HOST, Ended, Process
 from tests.sim.network import SimServer

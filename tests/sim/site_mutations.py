@@ -4,8 +4,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
-from objstore.container.passes.copier import flow
-from objstore.object_layer.replicas import into_entries, steps
+from objstore.jobs.copier import flow
+from objstore.proxy.object_layer.replicas import into_entries, steps
 
 
 def _deletions_dropped() -> None:

@@ -21,11 +21,11 @@ from xml.etree.ElementTree import fromstring
 
 import eventlet
 
-from objstore.container.passes.copier import daemon, flow
-from objstore.copying.version import ObjectVersion, VersionKind
+from objstore.client.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.rules import Destination
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.client.dial import Route
+from objstore.jobs.copier import daemon, flow
 from tests.sim.faults import Faults
 from tests.sim.host import HOST
 from tests.sim.network import CALM

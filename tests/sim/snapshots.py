@@ -16,7 +16,7 @@ from xml.etree.ElementTree import fromstring
 import eventlet
 
 from objstore.core.snapshots import KeyPins, alias_of
-from objstore.proxy.handlers import snapshot_guard as guard
+from objstore.proxy.server.handlers import snapshot_guard as guard
 from tests.sim.register import NEVER
 from tests.sim.version_history import DELETE, PUT, REMOVE, Exchange
 from tests.sim.versions import _PRUNED, _SKEWS_S, VersioningClients

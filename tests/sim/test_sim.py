@@ -12,7 +12,7 @@ import pytest
 
 from objstore.cluster.setup.ini_templates import Admin
 from objstore.cluster.setup.init import InitPlan, write_shared
-from objstore.config.cluster import load_cluster
+from objstore.runtime.config.cluster import load_cluster
 from tests.sim import campaign
 from tests.support import records
 

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable
 
-from objstore.object_layer import uploads
-from objstore.object_layer.upload_marks import CompletionMark
-from objstore.object_layer.uploads import StoredUpload
+from objstore.proxy.object_layer import uploads
+from objstore.proxy.object_layer.upload_marks import CompletionMark
+from objstore.proxy.object_layer.uploads import StoredUpload
 from objstore.storage import keys
 
 

@@ -20,9 +20,9 @@ from xml.etree.ElementTree import fromstring
 
 import eventlet
 
-from objstore.account.passes.uploads import MIN_AGE_S
-from objstore.config.inifile import IniFile
-from objstore.node.assembly import internal_pipeline
+from objstore.admin.node.assembly import internal_pipeline
+from objstore.jobs.reap.uploads import MIN_AGE_S
+from objstore.runtime.config.inifile import IniFile
 from objstore.runtime.shared_memory import generations
 from tests.sim.bucket_changes import MOVES, SPLITS, BucketChanges
 from tests.sim.host import HOST

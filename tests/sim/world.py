@@ -5,14 +5,14 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from objstore.config.cluster import load_cluster
 from objstore.core.policy import ErasureScheme
-from objstore.proxy.write import body_budget
+from objstore.proxy.server.write import body_budget
 from objstore.ring import moves
 from objstore.ring.builder.new_device import NewDevice
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
+from objstore.runtime.config.cluster import load_cluster
 from tests.sim.host import HOST, Process
 from tests.sim.network import Network
 from tests.sim.new_cluster import CONSISTENCY

@@ -1,7 +1,7 @@
 """Runs one pass of the object auditor over a directory of drives, in order and without rate limits."""
 
+from objstore.backend.daemon.pass_ import EVERYTHING, PassReport
 from objstore.core.policy import Policies, Policy
-from objstore.daemon.pass_ import EVERYTHING, PassReport
 from objstore.object.passes.audit.daemon import ObjectAuditor
 from objstore.object.passes.audit.settings import ObjectAuditorSettings
 from objstore.runtime.disk.devices import Devices

@@ -5,13 +5,13 @@ from typing import Any
 
 from objstore.account.app import make_app as make_account_app
 from objstore.account.settings import AccountServerSettings
-from objstore.config.cluster import Cluster
 from objstore.container.app import make_app as make_container_app
 from objstore.container.settings import ContainerServerSettings
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
 from objstore.core.policy import Policies, Policy
 from objstore.http.wsgi.dispatch import BackendApp
+from objstore.runtime.config.cluster import Cluster
 from tests.support.clock import SimClock
 
 SECRETS = HashSecrets(b"wire-prefix", b"wire-suffix")

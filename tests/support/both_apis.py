@@ -6,24 +6,24 @@ import time
 from urllib.parse import unquote
 
 from objstore.core.limits import Limits
-from objstore.middleware.auth.tempauth.filter import Tempauth
-from objstore.middleware.auth.tempauth.settings import TempauthSettings
-from objstore.middleware.bulk.filter import Bulk, BulkSettings
-from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
-from objstore.middleware.limits.container_quotas import ContainerQuotas
-from objstore.middleware.listing_formats import ListingFormats
-from objstore.middleware.objects.copy import CopyFilter
-from objstore.middleware.objects.dlo import Dlo, DloSettings
-from objstore.middleware.objects.slo.filter import Slo
-from objstore.middleware.objects.slo.settings import SloSettings
-from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
-from objstore.middleware.objects.versioning.filter import VersionedWrites
-from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
-from objstore.middleware.signed.formpost import Formpost, FormpostSettings
-from objstore.middleware.signed.tempurl import Tempurl, TempurlSettings
-from objstore.middleware.web.staticweb import Staticweb, StaticwebSettings
-from objstore.s3.filter import S3
-from objstore.s3.settings import S3Settings
+from objstore.proxy.middleware.auth.tempauth.filter import Tempauth
+from objstore.proxy.middleware.auth.tempauth.settings import TempauthSettings
+from objstore.proxy.middleware.bulk.filter import Bulk, BulkSettings
+from objstore.proxy.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
+from objstore.proxy.middleware.limits.container_quotas import ContainerQuotas
+from objstore.proxy.middleware.listing_formats import ListingFormats
+from objstore.proxy.middleware.objects.copy import CopyFilter
+from objstore.proxy.middleware.objects.dlo import Dlo, DloSettings
+from objstore.proxy.middleware.objects.slo.filter import Slo
+from objstore.proxy.middleware.objects.slo.settings import SloSettings
+from objstore.proxy.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.proxy.middleware.objects.versioning.filter import VersionedWrites
+from objstore.proxy.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.proxy.middleware.signed.formpost import Formpost, FormpostSettings
+from objstore.proxy.middleware.signed.tempurl import Tempurl, TempurlSettings
+from objstore.proxy.middleware.web.staticweb import Staticweb, StaticwebSettings
+from objstore.proxy.s3.filter import S3
+from objstore.proxy.s3.settings import S3Settings
 from tests.s3.signing import Signer, sha256
 from tests.support.storage_nodes import ProxyClient
 

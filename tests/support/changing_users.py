@@ -4,7 +4,7 @@ from objstore.admin.users.operations import LocalUsers
 from objstore.admin.users.removals import retire_removed
 from objstore.admin.users.user_file import NewUser, UserFile
 from objstore.cluster.directory import ClusterDirectory
-from objstore.middleware.auth.tempauth.users import SectionSource
+from objstore.proxy.middleware.auth.tempauth.users import SectionSource
 from objstore.runtime.disk.fs import Fs
 from tests.s3.signing import Signer
 from tests.support.both_apis import Site

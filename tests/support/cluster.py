@@ -32,7 +32,7 @@ from objstore.cli.cluster.options import owner_key
 from objstore.cli.main import main
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.setup.init import InitPlan
-from objstore.config.inifile import read_ini
+from objstore.runtime.config.inifile import read_ini
 from objstore.runtime.process import control, current
 from tests.replay.client import Answer, Outgoing, exchange, head_bytes
 from tests.replay.placeholders import to_bytes

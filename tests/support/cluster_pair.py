@@ -5,7 +5,7 @@ from contextlib import ExitStack
 from typing import Any
 
 from objstore.admin.users.owner import OWNER, set_owner_key
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, objstore

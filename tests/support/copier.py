@@ -3,11 +3,9 @@
 from dataclasses import replace
 from itertools import count
 
+from objstore.client.copying.stores import APPLIED, ChangeResult, Outcome, TargetFacts
+from objstore.client.copying.version import VersionKind
 from objstore.client.errors import ClientError
-from objstore.container.passes.copier.node import CopierNode
-from objstore.container.passes.copier.settings import ContainerCopierSettings
-from objstore.copying.stores import APPLIED, ChangeResult, Outcome, TargetFacts
-from objstore.copying.version import VersionKind
 from objstore.core.bucket_replication.rules import ReplicationRule, ReplicationRules, replication_sysmeta
 from objstore.core.bucket_replication.targets import OBJSTORE, ReplicationTarget
 from objstore.core.timestamp import Timestamp
@@ -15,7 +13,9 @@ from objstore.http.wsgi.environ import INFO
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS
 from objstore.http.wsgi.unsent_deletions import BUCKET_REPLICATION
-from objstore.replication.buckets.service import replication_of
+from objstore.jobs.copier.node import CopierNode
+from objstore.jobs.copier.settings import ContainerCopierSettings
+from objstore.proxy.bucket_replication.service import replication_of
 from objstore.runtime.clock import SystemClock
 from tests.support.lifecycle import LifecycleWorld
 

@@ -9,8 +9,8 @@ import threading
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 
-from objstore.copying.stores import SourceUnavailable
-from objstore.copying.version import ObjectVersion, VersionKind
+from objstore.client.copying.stores import SourceUnavailable
+from objstore.client.copying.version import ObjectVersion, VersionKind
 from objstore.core.bucket_replication.targets import ReplicationTarget
 from objstore.core.timestamp import Timestamp
 from tests.clients import tools

@@ -37,7 +37,7 @@ class SlowClock:
 
 def count_calls(folder, clock):
     # The records of requests are otherwise built a moment later, and would be counted for another request.
-    if feed := sys.modules.get("objstore.middleware.monitoring.activity.feed"):
+    if feed := sys.modules.get("objstore.proxy.middleware.monitoring.activity.feed"):
         feed.DELAY_S = 0
     # These two follow other clocks: an old index is read in another way, and an unused one is closed.
     if index := sys.modules.get("objstore.storage.packed.index"):
@@ -45,7 +45,7 @@ def count_calls(folder, clock):
     if idle_files := sys.modules.get("objstore.runtime.disk.idle_files"):
         idle_files.start_watch = lambda *_: None
     # A busy machine could take its own drives for slow ones before the first signal.
-    if reading := sys.modules.get("objstore.peers.local.reading_thread"):
+    if reading := sys.modules.get("objstore.backend.peers.local.reading_thread"):
         reading.WAIT_S, reading.PAUSE_S = 3600, 0
     green, calls = sys.modules["objstore.runtime.green"], []
 

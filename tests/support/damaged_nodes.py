@@ -2,13 +2,13 @@
 
 from contextlib import closing
 
-from objstore.config.cluster import load_cluster
-from objstore.db.connection import connect
 from objstore.ring.formats.ring_file import load
 from objstore.ring.part_powers import part_powers
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.db.connection import connect
 from objstore.storage.engines import EngineContext, engines_for
 from tests.support.databases import account_databases, container_databases
 from tests.support.live_databases import when_unlocked

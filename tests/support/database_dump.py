@@ -2,7 +2,7 @@
 
 from contextlib import closing
 
-from objstore.db.connection import connect
+from objstore.storage.db.connection import connect
 
 
 def dump(path):

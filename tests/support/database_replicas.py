@@ -9,24 +9,24 @@ import logging
 from collections import Counter
 
 from objstore.account.passes.replicate import AccountReplicationHooks
-from objstore.config.cluster import load_cluster
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers.database_replication import DatabasePeers
 from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import EVERYTHING
-from objstore.db.account import broker
-from objstore.db.account.broker import AccountBroker
-from objstore.db.container import broker as container
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.database import Databases
-from objstore.db.replication.outbound import local_state
 from objstore.http.client.pool import ConnectionPool
-from objstore.peers.database_replication import DatabasePeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.replicator import DatabaseReplicationOptions, DatabaseReplicator
 from objstore.replication.databases.sender import DatabaseSender, RowLimits
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.db.account import broker
+from objstore.storage.db.account.broker import AccountBroker
+from objstore.storage.db.container import broker as container
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.database import Databases
+from objstore.storage.db.replication.outbound import local_state
 from tests.support.databases import NOW, row
 from tests.support.identities import KEYED
 

@@ -12,14 +12,14 @@ from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
-from objstore.db import on_disk
-from objstore.db.account import broker
-from objstore.db.account.broker import AccountBroker
-from objstore.db.container import broker as container
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.database import Databases
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sql import Connection
+from objstore.storage.db import on_disk
+from objstore.storage.db.account import broker
+from objstore.storage.db.account.broker import AccountBroker
+from objstore.storage.db.container import broker as container
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.database import Databases
 
 SECRETS = HashSecrets(b"vector-prefix", b"vector-suffix")
 VECTORS = Path(__file__).parents[1] / "vectors" / "disk"

@@ -6,9 +6,9 @@ import os
 from pathlib import Path
 
 from objstore.core.limits import Limits
-from objstore.middleware.encryption.filter import Encryption
-from objstore.middleware.encryption.keymaster import Keymaster
-from objstore.middleware.encryption.keyring import Keyring
+from objstore.proxy.middleware.encryption.filter import Encryption
+from objstore.proxy.middleware.encryption.keymaster import Keymaster
+from objstore.proxy.middleware.encryption.keyring import Keyring
 
 RECORDED_SECRET = bytes(range(32))
 """The root secret of the reference cluster (tests/vectors/wire/README.md)."""

@@ -7,13 +7,13 @@ from objstore.core.listing import Selection
 from objstore.core.replicas import postponed_tombstone
 from objstore.core.timestamp import Timestamp, decode, encode
 from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE
-from objstore.db import listing_row
-from objstore.db.connection import chexor
-from objstore.db.container.listing import read_listing
-from objstore.db.container.stat_changes import initialize
-from objstore.db.merge import merge_objects
-from objstore.db.rows import merge_object_rows
 from objstore.runtime.disk.sql import Connection
+from objstore.storage.db import listing_row
+from objstore.storage.db.connection import chexor
+from objstore.storage.db.container.listing import read_listing
+from objstore.storage.db.container.stat_changes import initialize
+from objstore.storage.db.merge import merge_objects
+from objstore.storage.db.rows import merge_object_rows
 from tests.support.databases import NOW, row, time_of
 
 MARKER_TYPE = DELETED_TYPE + DELETED_PARAMETER

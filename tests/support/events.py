@@ -11,13 +11,13 @@ import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from objstore.container.passes.notify.delivery import TargetDelivery
-from objstore.container.passes.notify.settings import ContainerNotifierSettings
 from objstore.core.events.targets import EventTarget
+from objstore.core.wire.event_queue import target_row
 from objstore.http.wsgi.events import EVENTS
 from objstore.http.wsgi.internal_client import InternalClient
+from objstore.jobs.notify.delivery import TargetDelivery
+from objstore.jobs.notify.settings import ContainerNotifierSettings
 from objstore.runtime.clock import SystemClock
-from objstore.wire.event_queue import target_row
 from tests.support.lifecycle import LifecycleWorld
 
 ALL = ("s3:ObjectCreated:*", "s3:ObjectRemoved:*", "s3:LifecycleExpiration:*")

@@ -6,12 +6,12 @@ python -m tests.support.faulty_move FAULT ARGUMENT...
 import os
 import sys
 
-from objstore.admin.importing import keys
-from objstore.admin.importing.free_space import MoveSpace
-from objstore.admin.importing.moving import bucket, procedure, proof
-from objstore.admin.importing.s3.pair import S3BucketPair
 from objstore.cli.main import main
 from objstore.client.errors import RequestRefused
+from objstore.migrate.importing import keys
+from objstore.migrate.importing.free_space import MoveSpace
+from objstore.migrate.importing.moving import bucket, procedure, proof
+from objstore.migrate.importing.s3.pair import S3BucketPair
 
 
 def _lacking_fragment():

@@ -6,13 +6,13 @@ from pathlib import Path
 
 from objstore.core.policy import ERASURE_CODING, ErasureScheme, Policies, Policy
 from objstore.core.timestamp import Timestamp
-from objstore.erasure.encoder import encode_whole
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.fragments import SEGMENT_SIZE, Fragment, fragment_headers
 from objstore.runtime.checksum import crc32c
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, Batch, Engine
+from objstore.storage.erasure.encoder import encode_whole
 from objstore.storage.fragments import Wanted
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.fragments import SEGMENT_SIZE, Fragment, fragment_headers
 from tests.support.object_server import ObjectNode
 
 POLICY_INDEX = 1

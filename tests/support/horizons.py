@@ -4,10 +4,10 @@ import json
 from pathlib import Path
 from random import Random
 
-from objstore.daemon.pass_ import PassReport
-from objstore.middleware.monitoring.recon import ReconReports, ReconSettings
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
+from objstore.backend.daemon.pass_ import PassReport
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Reply
+from objstore.proxy.middleware.monitoring.recon import ReconReports, ReconSettings
 from objstore.replication.horizon import HorizonTracker, ReclaimHorizon
 from objstore.ring.model import Ring
 from objstore.runtime import green

@@ -2,7 +2,7 @@
 
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.quota import HeldClaim, QuotaUsage, SeenClaims
-from objstore.wire.quota_claim import RECENT_S
+from objstore.core.wire.quota_claim import RECENT_S
 
 
 class FixedInfos:

@@ -11,14 +11,14 @@ import signal
 import struct
 import sys
 
-from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.moving import bucket, placeholders, procedure, proof, removals
-from objstore.admin.importing.s3.bucket import S3BucketSettings
-from objstore.admin.importing.s3.pair import S3BucketPair
-from objstore.admin.importing.takeover_files import TakeoverFiles
 from objstore.cli.importing.drives import drive_paths
 from objstore.cli.main import main
-from objstore.copying.s3.upload import S3Upload
+from objstore.client.copying.s3.upload import S3Upload
+from objstore.migrate.importing.journal import ImportJournal
+from objstore.migrate.importing.moving import bucket, placeholders, procedure, proof, removals
+from objstore.migrate.importing.s3.bucket import S3BucketSettings
+from objstore.migrate.importing.s3.pair import S3BucketPair
+from objstore.migrate.importing.takeover_files import TakeoverFiles
 from objstore.runtime.disk.fs import Fs
 
 _SHUTDOWN, _WITHOUT_FLUSH = 0x8004587D, 2

@@ -29,14 +29,14 @@ from objstore.cluster.state.node_state import ClusterView, encode_cluster_view
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.status import wrong_servers
 from objstore.cluster.trust import channel
+from objstore.core.wire.consistency.times import CONSISTENCY, STRONG
+from objstore.core.wire.identity import CLUSTER
+from objstore.core.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER
 from objstore.ring.builder.file import save_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import save
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import control
-from objstore.wire.consistency.times import CONSISTENCY, STRONG
-from objstore.wire.identity import CLUSTER
-from objstore.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER
 from tests.support.agents import Agents
 
 DRIVES = tuple(f"d{number}" for number in range(1, 11))

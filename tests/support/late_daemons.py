@@ -9,10 +9,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+from objstore.admin.node import daemons
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import read_servers
 from objstore.core.timestamp import Timestamp
-from objstore.node import daemons
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 

@@ -7,15 +7,15 @@ world.run(bucket, days=32)        one pass on every node, as if 32 days had pass
 
 from collections import Counter
 
-from objstore.container.passes.lifecycle.bucket import BucketReader
-from objstore.container.passes.lifecycle.daemon import ContainerLifecycle
-from objstore.container.passes.lifecycle.discovery import BucketDiscovery
-from objstore.container.passes.lifecycle.removal import LifecycleRemover
-from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
-from objstore.daemon.pass_ import EVERYTHING
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers.node_client import NodeClient, Timeouts
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient
-from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.jobs.lifecycle.bucket import BucketReader
+from objstore.jobs.lifecycle.daemon import ContainerLifecycle
+from objstore.jobs.lifecycle.discovery import BucketDiscovery
+from objstore.jobs.lifecycle.removal import LifecycleRemover
+from objstore.jobs.lifecycle.settings import ContainerLifecycleSettings
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices

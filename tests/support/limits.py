@@ -1,7 +1,7 @@
 """Error limiters without servers. The test controls when an unresponsive node responds again."""
 
-from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.proxy.nodes.error_limit import ErrorLimiter
+from objstore.backend.peers.unresponsive import UnresponsiveServers
+from objstore.proxy.server.nodes.error_limit import ErrorLimiter
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 

@@ -22,24 +22,24 @@ from objstore.core.version_names import (
     WRITTEN_PARAMETER,
     follow_up_timestamp,
 )
+from objstore.core.wire import container_info
+from objstore.core.wire.container_update import ROW_ETAG
+from objstore.core.wire.request import POLICY_INDEX
 from objstore.http.wsgi.environ import CONTENT_TYPE_PARAMETERS
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import Response
-from objstore.migrate.forms import version_of
-from objstore.migrate.versions import convert_versions, needs_conversion
-from objstore.object_access.bound import BoundStore
-from objstore.object_access.contents import DeleteMarker, EmptyRecord, ExactCopy
-from objstore.object_access.copies import RestoredVersion
-from objstore.object_access.kept_keys import hidden_of
-from objstore.object_access.links import EMPTY_ETAG, SYS_BYTES, SYS_ETAG, SYS_TARGET, row_etags_of, store_link
-from objstore.object_access.order import Exactly
-from objstore.object_access.pins import OF_OBJECT, record_of
-from objstore.object_access.request import RestoreTerms, as_call
-from objstore.object_access.store import Applied, is_gone, written_time
-from objstore.object_access.terms import WriteTerms
-from objstore.wire import container_info
-from objstore.wire.container_update import ROW_ETAG
-from objstore.wire.request import POLICY_INDEX
+from objstore.migrate.upgrade.forms import version_of
+from objstore.migrate.upgrade.versions import convert_versions, needs_conversion
+from objstore.proxy.adapter.bound import BoundStore
+from objstore.proxy.adapter.contents import DeleteMarker, EmptyRecord, ExactCopy
+from objstore.proxy.adapter.copies import RestoredVersion
+from objstore.proxy.adapter.kept_keys import hidden_of
+from objstore.proxy.adapter.links import EMPTY_ETAG, SYS_BYTES, SYS_ETAG, SYS_TARGET, row_etags_of, store_link
+from objstore.proxy.adapter.order import Exactly
+from objstore.proxy.adapter.pins import OF_OBJECT, record_of
+from objstore.proxy.adapter.request import RestoreTerms, as_call
+from objstore.proxy.adapter.store import Applied, is_gone, written_time
+from objstore.proxy.adapter.terms import WriteTerms
 from tests.support.entries import VersionedBucket, shown_of
 from tests.support.object_filters import FilteredClient
 from tests.support.s3_uploads import Upload

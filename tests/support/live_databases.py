@@ -1,7 +1,7 @@
 """Direct access to an SQLite file that servers in the process of pytest are using."""
 
-from objstore.db.connection import retry_while_busy
 from objstore.runtime import green
+from objstore.storage.db.connection import retry_while_busy
 
 
 def when_unlocked(function, *args):

@@ -8,9 +8,9 @@ from objstore.core.entries import entry_name
 from objstore.core.snapshots import KeyPins, alias_of, plain_state, snapshots_container
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE
-from objstore.db.connection import connect
-from objstore.db.container import current
-from objstore.db.replication.inbound import assign_new_id
+from objstore.storage.db.connection import connect
+from objstore.storage.db.container import current
+from objstore.storage.db.replication.inbound import assign_new_id
 from tests.support.iam import OWNER
 from tests.support.live_databases import when_unlocked
 from tests.support.object_lock import versioning

@@ -12,21 +12,21 @@ from pathlib import Path
 import apsw
 
 from objstore.cluster.local.servers import ServerFile
-from objstore.config.cluster import Cluster, load_cluster
 from objstore.core.policy import ErasureScheme
-from objstore.db.merge import split_bytes
-from objstore.erasure.header import BadFragment
-from objstore.middleware.objects.slo.headers import SLO_ETAG
+from objstore.core.wire.container_update import ROW_ETAG
+from objstore.core.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH
+from objstore.proxy.middleware.objects.slo.headers import SLO_ETAG
 from objstore.replication.fragments.rebuild import decoder_for
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Device, Ring
+from objstore.runtime.config.cluster import Cluster, load_cluster
 from objstore.runtime.disk.sql import Connection
+from objstore.storage.db.merge import split_bytes
 from objstore.storage.engine import Absent, StoredObject
+from objstore.storage.erasure.header import BadFragment
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import hash_parts, resolve, versions_of
-from objstore.wire.container_update import ROW_ETAG
-from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH
 from tests.support.drive_objects import DriveObjects, hash_directories, listed
 
 _BLOCK = 1 << 20

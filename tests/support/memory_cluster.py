@@ -7,11 +7,11 @@ object replicator and auditor there. The copies in the node's daemon process fin
 from dataclasses import replace
 from pathlib import Path
 
+from objstore.admin.node import daemons
+from objstore.backend.daemon.pass_ import EVERYTHING
 from objstore.cluster.local.servers import read_server
-from objstore.config.inifile import read_ini
-from objstore.daemon.pass_ import EVERYTHING
-from objstore.node import daemons
 from objstore.runtime import green
+from objstore.runtime.config.inifile import read_ini
 from tests.support.cluster import Cluster
 
 DAEMONS = ("object-replicator", "object-auditor")

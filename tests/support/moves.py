@@ -11,22 +11,22 @@ import logging
 from collections import Counter
 from dataclasses import replace
 
-from objstore.container.passes.move.daemon import ContainerMover
-from objstore.container.passes.move.settings import ContainerMoverSettings
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers.node_client import NodeClient, Timeouts
 from objstore.core.bucket_move import hidden_containers
 from objstore.core.entries import HAS_ENTRIES, names_entry, null_name
 from objstore.core.names import wsgi_of
-from objstore.daemon.pass_ import EVERYTHING
-from objstore.db.container.broker import KIND
-from objstore.db.database import Databases
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.environ import RESELLER
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.moves import MOVES
-from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.jobs.move.daemon import ContainerMover
+from objstore.jobs.move.settings import ContainerMoverSettings
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.db.container.broker import KIND
+from objstore.storage.db.database import Databases
 from tests.support.identities import KEYED
 from tests.support.s3_site import S3Site
 

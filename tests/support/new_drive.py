@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from objstore.consistency.sync_state import mark_stale
+from objstore.backend.consistency.sync_state import mark_stale
 from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
 from objstore.ring.moves import moves_between

@@ -11,13 +11,13 @@ status or a Response. `seen` records these requests as (method, path, query).
 
 from objstore.core.limits import Limits
 from objstore.http.wsgi.response import page
-from objstore.middleware.objects.copy import CopyFilter
-from objstore.middleware.objects.dlo import Dlo, DloSettings
-from objstore.middleware.objects.slo.filter import Slo
-from objstore.middleware.objects.slo.settings import SloSettings
-from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
-from objstore.middleware.objects.versioning.filter import VersionedWrites
-from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.proxy.middleware.objects.copy import CopyFilter
+from objstore.proxy.middleware.objects.dlo import Dlo, DloSettings
+from objstore.proxy.middleware.objects.slo.filter import Slo
+from objstore.proxy.middleware.objects.slo.settings import SloSettings
+from objstore.proxy.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.proxy.middleware.objects.versioning.filter import VersionedWrites
+from objstore.proxy.middleware.objects.versioning.settings import VersionedWritesSettings
 from tests.support.storage_nodes import ProxyClient
 
 

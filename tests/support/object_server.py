@@ -6,23 +6,23 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from urllib.parse import unquote_to_bytes
 
-from objstore.config.cluster import Cluster
 from objstore.core.errors import ClientDisconnected
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import environ_key
 from objstore.core.limits import Limits
 from objstore.core.part_power import partition_at
 from objstore.core.policy import Policies, Policy
+from objstore.core.wire.container_update import ContainerUpdate
 from objstore.http.body import TransferBody
 from objstore.object.app import build, engine_context
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.delivery import ContainerReplica
+from objstore.runtime.config.cluster import Cluster
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine
 from objstore.storage.engines import engines_for
 from objstore.storage.outbox.store import Outbox
-from objstore.wire.container_update import ContainerUpdate
 from tests.support.clock import SimClock
 
 SECRETS = HashSecrets(b"wire-prefix", b"wire-suffix")

@@ -18,9 +18,9 @@ from objstore.core.uploads import (
     swift_upload_container,
     upload_name,
 )
+from objstore.core.wire.container_update import ROW_ETAG
 from objstore.http.wsgi.environ import SEGMENTS, KnownSegment
 from objstore.runtime.clock import SystemClock
-from objstore.wire.container_update import ROW_ETAG
 from tests.support.s3_uploads import ACCOUNT, Upload
 
 RESERVED_NAMES = {"x-backend-allow-reserved-names": "true"}

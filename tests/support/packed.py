@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.proxy.write import body_budget, local_staging
+from objstore.proxy.server.write import body_budget, local_staging
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk import prepared
 from objstore.runtime.disk.sql import Connection

@@ -4,9 +4,9 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 
-from objstore.daemon.pass_ import Counts, Pass, PassJob, PassReport, PassScope
-from objstore.daemon.runner import Runner, Schedule
-from objstore.daemon.worker_share import WorkerShare
+from objstore.backend.daemon.pass_ import Counts, Pass, PassJob, PassReport, PassScope
+from objstore.backend.daemon.runner import Runner, Schedule
+from objstore.backend.daemon.worker_share import WorkerShare
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.telemetry.statsd import Statsd

@@ -15,13 +15,13 @@ from objstore.core.entries import entry_name
 from objstore.core.policy import policy_directory
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.timestamp import Timestamp
-from objstore.db.connection import connect
 from objstore.ring.part_powers import part_powers
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
+from objstore.storage.db.connection import connect
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.packed.engine import PackedEngine
 from objstore.storage.packed.records import BODY_BYTES_MAX

@@ -8,10 +8,10 @@ from pathlib import Path
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.cluster.trust.traffic_tls import tls_context
 from objstore.core.traffic import TrafficMode
+from objstore.core.wire.handshake import CHALLENGE, NONCE_BYTES, Hello, accept_challenge
+from objstore.core.wire.protocol import OWN_PROTOCOL
 from objstore.http.protocol.head import head_bytes
 from objstore.runtime.net.listen import format_address
-from objstore.wire.handshake import CHALLENGE, NONCE_BYTES, Hello, accept_challenge
-from objstore.wire.protocol import OWN_PROTOCOL
 
 
 def proven(etc: Path, address: tuple[str, int], timeout_s: float) -> socket.socket:

@@ -5,22 +5,22 @@ import shutil
 from collections import Counter
 from collections.abc import Iterable
 
-from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.backend.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.pass_ import PassReport
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.pass_ import PassReport
-from objstore.erasure.encoder import encode_whole
+from objstore.core.wire.fragments import Fragment, fragment_headers
 from objstore.object.passes.reconstruct.factory import factory
 from objstore.object.passes.reconstruct.settings import ObjectReconstructorSettings
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
+from objstore.storage.erasure.encoder import encode_whole
 from objstore.storage.resolve import versions_of
-from objstore.wire.fragments import Fragment, fragment_headers
 from tests.support.fragments import archive_of
 from tests.support.replication import RECENT, run_pass
 

@@ -15,10 +15,10 @@ from objstore.cli import main as cli
 from objstore.cli.commands import BY_NAME, GROUPS
 from objstore.cli.conventions import shown_actions
 from objstore.cli.services import SERVICES
-from objstore.config.cluster import HashSettings, LimitSettings, OwnSettings, PolicySettings
-from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
-from objstore.config.filters import filters_of
-from objstore.config.server import ServerSettings
+from objstore.runtime.config.cluster import HashSettings, LimitSettings, OwnSettings, PolicySettings
+from objstore.runtime.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
+from objstore.runtime.config.filters import filters_of
+from objstore.runtime.config.server import ServerSettings
 from tests.support.prose import ROOT, wrapped
 
 FOLDER = ROOT / "doc" / "reference"

@@ -4,8 +4,8 @@ import json
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from objstore.backend.peers.database_replication import DatabaseLocation, DatabasePeers
 from objstore.http.client.pool import ConnectionPool
-from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
 from objstore.ring.model import ReplicaLocation
 from tests.support.http import running_server
 from tests.support.identities import OPEN

@@ -6,12 +6,12 @@ from urllib.parse import quote, unquote, urlsplit
 from xml.etree.ElementTree import fromstring
 
 from objstore.client.account import Account
+from objstore.client.copying.peer import PeerTarget
 from objstore.client.login import ExistingToken
 from objstore.client.s3 import S3Client, S3Credentials
 from objstore.client.session import Session
-from objstore.copying.peer import PeerTarget
 from objstore.http.wsgi.internal_client import InternalClient
-from objstore.object_layer.replicas.source import LocalSource
+from objstore.proxy.object_layer.replicas.source import LocalSource
 from tests.support.both_apis import HOST, Site
 from tests.support.encryption import encrypting
 

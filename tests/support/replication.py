@@ -5,19 +5,19 @@ import random
 import time
 from pathlib import Path
 
-from objstore.config.cluster import load_cluster
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers.exchange import BackendCaller
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.object_replication import ReplicateCalls
 from objstore.core.hashing import suffix_of
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import EVERYTHING
 from objstore.http.client.pool import ConnectionPool
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.daemon import HandoffOptions, ObjectReplicator
 from objstore.object.passes.replicate.transfer import ObjectTransfers
-from objstore.peers.exchange import BackendCaller
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.green_fs import GreenFs

@@ -20,12 +20,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from objstore.admin.node import daemons
+from objstore.admin.node.serve import open_log
+from objstore.backend.daemon.pass_ import PassScope
+from objstore.backend.daemon.runner import Runner
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import ServerFile, read_servers
-from objstore.daemon.pass_ import PassScope
-from objstore.daemon.runner import Runner
-from objstore.node import daemons
-from objstore.node.serve import open_log
 from objstore.runtime import green
 from objstore.runtime.process import current
 

@@ -3,17 +3,17 @@
 call = make_call("GET", bucket="photos", query={"tagging": ""}, app=RecordingApp())
 """
 
-from objstore.authz.access_keys import AccessKey
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import page
-from objstore.s3.auth.authentication import VerifiedSignature
-from objstore.s3.auth.payload import UNSIGNED
-from objstore.s3.call import S3Call
-from objstore.s3.protocol.target import S3Target
-from objstore.s3.settings import S3Settings
+from objstore.proxy.authz.access_keys import AccessKey
+from objstore.proxy.s3.auth.authentication import VerifiedSignature
+from objstore.proxy.s3.auth.payload import UNSIGNED
+from objstore.proxy.s3.call import S3Call
+from objstore.proxy.s3.protocol.target import S3Target
+from objstore.proxy.s3.settings import S3Settings
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, make_environ
 

@@ -13,23 +13,23 @@ from base64 import b64encode
 from urllib.parse import urlencode
 from xml.etree.ElementTree import fromstring
 
-from objstore.authz.access_keys import AccessKey
 from objstore.core.names import wsgi_of
 from objstore.core.timestamp import ZERO
 from objstore.core.uploads import parse_release
+from objstore.core.wire.expiry_queue import ExpiryTask
 from objstore.http.wsgi.environ import DELETIONS
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.object.passes.expire.releases import PartReleases, is_release
-from objstore.s3.auth.authentication import VerifiedSignature, payload_of
-from objstore.s3.auth.payload import UNSIGNED
-from objstore.s3.call import S3Call
-from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.target import target_of
-from objstore.s3.routes import operation_of
-from objstore.s3.settings import S3Settings
-from objstore.wire.expiry_queue import ExpiryTask
+from objstore.jobs.expire.releases import PartReleases, is_release
+from objstore.proxy.authz.access_keys import AccessKey
+from objstore.proxy.s3.auth.authentication import VerifiedSignature, payload_of
+from objstore.proxy.s3.auth.payload import UNSIGNED
+from objstore.proxy.s3.call import S3Call
+from objstore.proxy.s3.protocol.errors import S3Error
+from objstore.proxy.s3.protocol.target import target_of
+from objstore.proxy.s3.routes import operation_of
+from objstore.proxy.s3.settings import S3Settings
 from tests.support.object_filters import FilteredClient
 
 _IS_S3 = "test.is_s3"

@@ -9,22 +9,22 @@ world.settle()                          the container-sharders of all nodes run 
 
 from collections import Counter
 
+from objstore.backend.daemon.pass_ import EVERYTHING, PassReport
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.shards import ShardPeers
 from objstore.container.passes.shard.daemon import ContainerSharder
 from objstore.container.passes.shard.discovery import RootDiscovery
 from objstore.container.passes.shard.settings import ContainerSharderSettings
 from objstore.container.passes.shard.shard_map import StepKind
 from objstore.container.passes.shard.steps import ShardSteps
-from objstore.daemon.pass_ import EVERYTHING, PassReport
+from objstore.core.wire.consistency.lease import LEASE_S
+from objstore.core.wire.request import OF_A_DAEMON
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.shard_maps import SHARD_MAPS
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.shards import ShardPeers
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
-from objstore.wire.consistency.lease import LEASE_S
-from objstore.wire.request import OF_A_DAEMON
 from tests.support.identities import KEYED
 from tests.support.storage_nodes import eventually
 

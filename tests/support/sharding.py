@@ -8,10 +8,10 @@ import os
 from contextlib import closing
 
 from objstore.core.listing import Selection
-from objstore.db import metadata as meta
-from objstore.db.connection import connect
-from objstore.db.file_copy import snapshot
-from objstore.wire.shard_range import ShardRange, ShardState
+from objstore.core.wire.shard_range import ShardRange, ShardState
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.connection import connect
+from objstore.storage.db.file_copy import snapshot
 from tests.support.database_replicas import Replicas
 from tests.support.live_databases import when_unlocked
 

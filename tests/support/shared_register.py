@@ -4,7 +4,7 @@ import threading
 from collections.abc import Callable
 
 from objstore.cluster.configuration.document import ClusterConfig
-from objstore.proxy.register import RegisterUnavailable, WrongRegisterKey
+from objstore.proxy.server.register import RegisterUnavailable, WrongRegisterKey
 
 
 class SharedRegister:

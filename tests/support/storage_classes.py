@@ -2,9 +2,9 @@
 
 from collections import Counter
 
-from objstore.container.passes.lifecycle.sweep import SWEEP_DAYS, BodySweep
+from objstore.backend.daemon.pass_ import EVERYTHING
 from objstore.core.stubs import BODIES_ACCOUNT, BodyContainer
-from objstore.daemon.pass_ import EVERYTHING
+from objstore.jobs.lifecycle.sweep import SWEEP_DAYS, BodySweep
 from tests.support.lifecycle import DAY_S, LifecycleWorld
 from tests.support.s3_site import S3Site
 

@@ -22,27 +22,27 @@ from functools import partial
 from unittest.mock import patch
 
 from objstore.account.app import app_factory as account_factory
+from objstore.admin.node.admission import is_public
 from objstore.cluster.trust.cluster_key import KEY_FILE
-from objstore.config.cluster import TRAFFIC_KEY
 from objstore.container import account_update
 from objstore.container.app import app_factory as container_factory
 from objstore.core.part_power import HASH_BITS
 from objstore.core.traffic import TrafficMode
-from objstore.db import second_copy
-from objstore.db.pending import journal
+from objstore.core.wire.write_batches import METHOD as WRITES
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.server.handshake import ConnectionAdmission
 from objstore.http.server.listener import Server
 from objstore.http.wsgi.response import plain
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, call
-from objstore.node.admission import is_public
 from objstore.object.app import app_factory as object_factory
-from objstore.proxy.app import app_factory as proxy_factory
+from objstore.proxy.server.app import app_factory as proxy_factory
 from objstore.ring.formats.ring_file import save
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime import green
+from objstore.runtime.config.cluster import TRAFFIC_KEY
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.write_batches import METHOD as WRITES
+from objstore.storage.db import second_copy
+from objstore.storage.db.pending import journal
 from tests.support import idle_clock
 from tests.support.databases import merge_pending_rows
 from tests.support.identities import KEY, KEYED

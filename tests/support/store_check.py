@@ -22,8 +22,8 @@ from objstore.admin.check.report import findings_in
 from objstore.admin.check.run import run_check
 from objstore.admin.check.spool import CheckSpool
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import load_cluster
 from objstore.http.client.peer_identity import calling_as
+from objstore.runtime.config.cluster import load_cluster
 
 AT_REST = {"read_share": 1.0, "settle_s": 0.0, "grace_s": 0.0}
 """The options for a cluster without writes in progress."""

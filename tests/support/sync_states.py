@@ -1,7 +1,7 @@
 """Sync states for the drives of a cluster directory whose daemons do not run."""
 
+from objstore.backend.consistency.sync_state import SyncStateStore
 from objstore.cluster.local.servers import scan_servers
-from objstore.consistency.sync_state import SyncStateStore
 from objstore.replication.backfill import RING_KNOWN_S, Backfill
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk.fs import Fs

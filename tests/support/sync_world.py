@@ -16,31 +16,31 @@ import logging
 from collections import Counter
 from urllib.parse import unquote_to_bytes, urlsplit
 
-from objstore.config.cluster import load_cluster
-from objstore.config.sync_realms import FILE_NAME, load_realms
-from objstore.container.passes.sync.daemon import ContainerSyncDaemon, sync_share_of
-from objstore.container.passes.sync.peer import RemoteCluster
-from objstore.container.passes.sync.settings import ContainerSyncDaemonSettings
+from objstore.backend.daemon.pass_ import EVERYTHING
 from objstore.core.http.headers import environ_key
 from objstore.core.limits import Limits
-from objstore.daemon.pass_ import EVERYTHING
-from objstore.db.container.broker import KIND, ContainerBroker
-from objstore.db.database import Databases
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, call
-from objstore.middleware import gatekeeper
-from objstore.middleware.objects.slo.filter import Slo
-from objstore.middleware.objects.slo.settings import SloSettings
-from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
-from objstore.middleware.objects.versioning.filter import VersionedWrites
-from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
-from objstore.middleware.signed.container_sync import ContainerSyncFilter as FarFilter
-from objstore.middleware.signed.container_sync import ContainerSyncFilterSettings as FarSettings
+from objstore.jobs.sync.daemon import ContainerSyncDaemon, sync_share_of
+from objstore.jobs.sync.peer import RemoteCluster
+from objstore.jobs.sync.settings import ContainerSyncDaemonSettings
+from objstore.proxy.middleware import gatekeeper
+from objstore.proxy.middleware.objects.slo.filter import Slo
+from objstore.proxy.middleware.objects.slo.settings import SloSettings
+from objstore.proxy.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.proxy.middleware.objects.versioning.filter import VersionedWrites
+from objstore.proxy.middleware.objects.versioning.settings import VersionedWritesSettings
+from objstore.proxy.middleware.signed.container_sync import ContainerSyncFilter as FarFilter
+from objstore.proxy.middleware.signed.container_sync import ContainerSyncFilterSettings as FarSettings
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.sync_realms import FILE_NAME, load_realms
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.db.container.broker import KIND, ContainerBroker
+from objstore.storage.db.database import Databases
 from tests.support.object_filters import FilteredClient
 from tests.support.pipeline import make_environ
 

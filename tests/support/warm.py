@@ -24,7 +24,7 @@ from pathlib import Path
 from setproctitle import setproctitle
 
 from objstore.cli.main import main
-from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
+from objstore.runtime.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
 from objstore.runtime.process import current
 from tests.support import pidfd
 from tests.support.no_orphans import reap

@@ -1,9 +1,9 @@
-"""authz/swift_acl.py, compared with the reference's responses (acl-*, acct-acl-*)."""
+"""proxy/authz/swift_acl.py, compared with the reference's responses (acl-*, acct-acl-*)."""
 
 import pytest
 
-from objstore.authz.swift_acl import AccountAcl, admitting_rule, clean, clean_account, parse, parse_account
 from objstore.core.errors import BadRequest
+from objstore.proxy.authz.swift_acl import AccountAcl, admitting_rule, clean, clean_account, parse, parse_account
 
 
 @pytest.mark.parametrize(

@@ -5,29 +5,47 @@ import re
 from functools import cache
 from pathlib import Path
 
+import pytest
+
 from tests.support.sources import statements, tree_of
 
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "objstore"
 
-LAYERS = (
-    ("core",),
-    ("config", "runtime", "wire"),
-    ("ring", "http", "storage", "db", "cache", "erasure"),
-    ("authz", "consistency"),
-    ("peers", "daemon", "dbserver", "client"),
-    ("copying",),
-    ("replication", "object_access", "inventory"),
-    ("object", "cluster", "proxy"),
-    ("object_layer",),
-    ("account", "container"),
-    ("middleware", "s3"),
-    ("admin",),
-    ("node",),
-    ("migrate",),
-    ("cli", "console"),
-)
-LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in packages}
+REST = "*"
+"""All modules and folders of a package that its layers do not name."""
+LAYERS = {
+    "objstore": (
+        ("core",),
+        ("runtime",),
+        ("http", "ring", "storage"),
+        ("backend", "client"),
+        ("replication",),
+        ("account", "container", "object", "cluster"),
+        ("proxy",),
+        ("jobs",),
+        ("admin",),
+        ("migrate",),
+        ("cli", "console"),
+    ),
+    "objstore.core": ((REST,), ("wire",)),
+    "objstore.runtime": ((REST, "config"), ("cache",)),
+    "objstore.storage": ((REST, "db", "erasure"),),
+    "objstore.backend": (("consistency",), ("daemon", "dbserver", "peers"), ("inventory",)),
+    "objstore.client": ((REST,), ("copying",)),
+    "objstore.proxy": (
+        ("authz",),
+        ("adapter", "bucket_replication"),
+        ("object_layer", "server"),
+        ("middleware", "s3"),
+    ),
+    "objstore.admin": ((REST,), ("node",)),
+    "objstore.migrate": (("importing", "upgrade"),),
+}
+"""The parts of each package, from the bottom up. A part imports only from lower layers."""
+LEVELS = {
+    package: {part: level for level, parts in enumerate(layers) for part in parts} for package, layers in LAYERS.items()
+}
 
 # A module that counts as a part of another one in FENCED.
 PARTS = {
@@ -44,18 +62,18 @@ FENCED = {
     "crc32c": "runtime/checksum.py",
     "anycrc": "runtime/checksum.py",
     "xxhash": "runtime/checksum.py",
-    "msgpack": "admin/importing/drives/xl_meta.py",
-    "pyeclib": "erasure/library.py",
-    "ldap3": "middleware/auth/ldap/connection.py",
-    "confluent_kafka": "container/passes/notify/senders/kafka.py",
-    "amqp": "container/passes/notify/senders/amqp.py",
-    "redis": "container/passes/notify/senders/redis.py",
-    "jwt": "s3/iam/openid.py",
+    "msgpack": "migrate/importing/drives/xl_meta.py",
+    "pyeclib": "storage/erasure/library.py",
+    "ldap3": "proxy/middleware/auth/ldap/connection.py",
+    "confluent_kafka": "jobs/notify/senders/kafka.py",
+    "amqp": "jobs/notify/senders/amqp.py",
+    "redis": "jobs/notify/senders/redis.py",
+    "jwt": "proxy/s3/iam/openid.py",
     "dns": "runtime/net/dns_query.py",
     "argcomplete": "cli/completion.py",
     "prometheus_client": "runtime/telemetry/exposition.py",
 }
-PURE = ("core", "wire", "authz/policy")
+PURE = ("core", "proxy/authz/policy")
 PURE_MAY_NOT = {"time.time", "os", "socket", "threading", "subprocess", "logging", "random", "sqlite3", "apsw"}
 FORBIDDEN_NAMES = {"utils.py", "common.py", "helpers.py", "misc.py"}
 
@@ -79,30 +97,48 @@ def relative(path: Path) -> str:
     return path.relative_to(PACKAGE).as_posix()
 
 
-def test_every_package_has_a_layer():
-    packages = {path.relative_to(PACKAGE).parts[0] for path in MODULES if path.parent != PACKAGE}
-    assert packages == set(LEVEL), "add new packages to LAYERS and to doc/architecture.md"
+def part_of(package: str, module: str) -> str | None:
+    """Returns the part of a package to which a module or one of its names belongs, or None if it has no layer."""
+    if not module.startswith(f"{package}."):
+        return None
+    name = module.removeprefix(f"{package}.").partition(".")[0]
+    return next((part for part in (name, REST) if part in LEVELS[package]), None)
 
 
-def test_imports_point_down():
-    violations = []
+@pytest.mark.parametrize("package", LAYERS)
+def test_every_folder_has_a_layer(package):
+    folders = {path.parent.name for path in ROOT.joinpath(*package.split(".")).glob("*/__init__.py")}
+    named = LEVELS[package].keys() - {REST}
+    assert named <= folders
+    assert REST in LEVELS[package] or named == folders, "add new folders to LAYERS and to doc/architecture.md"
+
+
+@pytest.mark.parametrize("package", LAYERS)
+def test_imports_point_down(package):
+    levels, violations = LEVELS[package], []
     for path in MODULES:
-        here = path.relative_to(PACKAGE).parts[0]
-        for name in imports(path) if here in LEVEL else ():
-            top, there, *_ = [*name.split("."), ""]
-            if top == "objstore" and there in LEVEL and there != here and LEVEL[there] >= LEVEL[here]:
+        here = part_of(package, ".".join(path.relative_to(ROOT).with_suffix("").parts))
+        for name in imports(path) if here else ():
+            if (there := part_of(package, name)) not in (None, here) and levels[there] >= levels[here]:
                 violations.append(f"{relative(path)} may not import {name}")
     assert violations == []
 
 
-def test_only_the_node_and_its_tools_import_the_proxy():
-    """Filters and the object layer reach it through the pipeline, and storage servers through the network."""
+def test_only_the_node_and_its_tools_import_the_proxy_server():
+    """Filters, the object layer and jobs reach it through the pipeline."""
     importers = {
-        relative(path).split("/")[0]
+        relative(path)
         for path in MODULES
-        if any(name.startswith("objstore.proxy") for name in imports(path))
+        if any(name.startswith("objstore.proxy.server.") for name in imports(path))
+        if not relative(path).startswith(("proxy/server/", "admin/", "migrate/importing/", "cli/", "console/"))
     }
-    assert importers <= {"proxy", "admin", "node", "cli", "console"}
+    assert not importers
+
+
+def test_the_proxy_imports_no_storage_server():
+    servers = ("objstore.account.", "objstore.container.", "objstore.object.")
+    of_proxy = (path for path in MODULES if relative(path).startswith("proxy/"))
+    assert not {relative(path) for path in of_proxy if any(name.startswith(servers) for name in imports(path))}
 
 
 def test_fenced_libraries_have_one_importer():
@@ -147,7 +183,8 @@ def test_no_module_outside_storage_spells_the_names_of_the_file_engine():
     spelled = {
         (relative(path), node.value)
         for path in MODULES
-        if not relative(path).startswith(("storage/", "admin/importing/drives/", "admin/importing/s3/minio_search"))
+        if not relative(path).startswith(("migrate/importing/drives/", "migrate/importing/s3/minio_search"))
+        if relative(path).startswith("storage/db/") or not relative(path).startswith("storage/")
         if re.search(r"""hashes\.[pi*]|\.(data|meta|ts)["']|objects\S*/\*|\.lock-""", path.read_text())
         for node in ast.walk(tree_of(path))
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and "\n" not in node.value
@@ -174,7 +211,12 @@ HIDES_ERRORS = re.compile(
 def test_no_error_is_taken_for_a_missing_file():
     """The methods of an os.DirEntry, which must be called `entry`, do raise errors."""
     # These look only at the package's own files, at sysfs, or at a path that has just been read.
-    exempt = {"config/inifile.py", "config/shipped_files.py", "console/page_files.py", "runtime/host/block_devices.py"}
+    exempt = {
+        "runtime/config/inifile.py",
+        "runtime/config/shipped_files.py",
+        "console/page_files.py",
+        "runtime/host/block_devices.py",
+    }
     exempt.add("runtime/disk/presence.py")
     users = {relative(path) for path in MODULES if HIDES_ERRORS.search(path.read_text())}
     assert users - exempt == set(), "use objstore/runtime/disk/presence.py"

@@ -22,7 +22,7 @@ OWN_LOOPS = {
     ("http/transport/stream.py", "splice"),
     ("http/client/connection.py", "splice"),
     ("object/verification.py", "sendfile"),
-    ("db/live_copy.py", "sendfile"),
+    ("storage/db/live_copy.py", "sendfile"),
 }
 """Each of these modules has one such call, and continues after the count that it returns."""
 

@@ -5,13 +5,13 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from objstore.admin.importing.identities import stores
 from objstore.cli.expiry import expiry
 from objstore.core.http.conditional import parse_http_date
 from objstore.core.timestamp import LAST_DATE_S, MAX_TICKS, Timestamp
-from objstore.object_layer.entries import listing
-from objstore.s3.protocol import lifecycle_document
-from objstore.s3.protocol.errors import S3Error
+from objstore.migrate.importing.identities import stores
+from objstore.proxy.object_layer.entries import listing
+from objstore.proxy.s3.protocol import lifecycle_document
+from objstore.proxy.s3.protocol.errors import S3Error
 
 
 @pytest.mark.parametrize(

@@ -2,8 +2,8 @@
 
 import pytest
 
+from objstore.backend.inventory.markers import MarkerOperations
 from objstore.core.errors import BadRequest
-from objstore.inventory.markers import MarkerOperations
 from objstore.runtime.disk.devices import Devices
 
 ONE, TWO = "1" * 32, "2" * 32

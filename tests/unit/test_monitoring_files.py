@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.middleware.monitoring.metrics import DEFINITIONS
+from objstore.proxy.middleware.monitoring.metrics import DEFINITIONS
 
 ROOT = Path(__file__).parents[2]
 RULES = (ROOT / "etc" / "prometheus" / "objstore.rules.yml").read_text()

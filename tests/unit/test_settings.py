@@ -1,8 +1,8 @@
-"""config/settings.py reports every problem of a section instead of stopping at the first."""
+"""runtime/config/settings.py reports every problem of a section instead of stopping at the first."""
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Settings, boolean, choice, decimal, names, number, setting, text
+from objstore.runtime.config.settings import Settings, boolean, choice, decimal, names, number, setting, text
 
 
 @dataclass(frozen=True)

@@ -58,19 +58,19 @@ def test_imports_form_no_cycle(of_folders):
 
 
 WRITE_PATH = (
-    "object_layer/", "object_access/", "middleware/objects/", "middleware/encryption/", "s3/",
-    "container/passes/lifecycle/",
-    "account/passes/uploads", "proxy/handlers/object_put", "proxy/handlers/object_write",
-    "proxy/handlers/object_change", "proxy/write/", "proxy/consistency/", "proxy/moves/", "proxy/policy_types/",
+    "proxy/object_layer/", "proxy/adapter/", "proxy/middleware/objects/", "proxy/middleware/encryption/", "proxy/s3/",
+    "jobs/lifecycle/", "jobs/reap/uploads",
+    *(f"proxy/server/handlers/object_{name}" for name in ("put", "write", "change")),
+    *(f"proxy/server/{name}/" for name in ("write", "consistency", "moves", "policy_types")),
 )  # fmt: skip
 CLOCK_READERS = {
-    "object_access/store": "the ids of versions and uploads",
-    "object_access/order": "the timestamp of an order",
-    "proxy/write/timestamps": "the timestamp of a write without an order",
-    "object_layer/events": "the rows of event queues, which are not objects",
-    "object_access/event_details": "the times in events",
-    "object_layer/optional_events": "the times in events",
-    "container/passes/lifecycle/clock": "it is a clock",
+    "proxy/adapter/store": "the ids of versions and uploads",
+    "proxy/adapter/order": "the timestamp of an order",
+    "proxy/server/write/timestamps": "the timestamp of a write without an order",
+    "proxy/object_layer/events": "the rows of event queues, which are not objects",
+    "proxy/adapter/event_details": "the times in events",
+    "proxy/object_layer/optional_events": "the times in events",
+    "jobs/lifecycle/clock": "it is a clock",
 }
 
 
@@ -88,29 +88,29 @@ def test_only_the_store_and_one_module_of_the_proxy_take_timestamps_from_a_clock
     reads = [(module, node) for module, node in found if node.attr == "now" and "clock" in ast.unparse(node).lower()]
     readers = {module for module, node in reads if node not in ages}
     readers |= {module for module, node in found if node.attr == "from_seconds"}
-    assert "object_access/store" in readers
+    assert "proxy/adapter/store" in readers
     assert readers <= CLOCK_READERS.keys()
 
 
 def test_only_the_store_reads_the_status_of_a_result():
     assert {
         module
-        for module, node in attributes_in("object_layer/", "object_access/")
+        for module, node in attributes_in("proxy/object_layer/", "proxy/adapter/")
         if node.attr in ("status", "is_success") and getattr(node.value, "attr", "") == "response"
-    } == {"object_access/store"}
+    } == {"proxy/adapter/store"}
 
 
 def rules_of_the_object_layer():
     """Yields (module, name) for each name or attribute in the object layer, without legacy versioning."""
     for parts, tree in modules().items():
-        if (module := "/".join(parts[1:])).startswith("object_layer/") and module != "object_layer/legacy":
+        if (module := "/".join(parts[1:])).startswith("proxy/object_layer/") and module != "proxy/object_layer/legacy":
             for node in ast.walk(tree):
                 if isinstance(node, ast.Name | ast.Attribute | ast.arg):
                     yield module, next(getattr(node, each) for each in ("id", "attr", "arg") if hasattr(node, each))
 
 
 def test_the_environ_ends_in_the_adapter():
-    """The rules neither hold an environ, nor build or send a WSGI request. object_access does that for them."""
+    """The rules neither hold an environ, nor build or send a WSGI request. The adapter does that for them."""
     names = list(rules_of_the_object_layer())
     assert len({module for module, _ in names}) > 30
     of_wsgi = {"Request", "call", "forward", "unbound", "redirected", "redirected_to", "at_version", "list_page"}

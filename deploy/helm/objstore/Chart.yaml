@@ -7,5 +7,5 @@ appVersion: "0.7.0"
 kubeVersion: ">=1.25.0-0"
 keywords: [s3, swift, object-storage]
 annotations:
-  # The protocol number of appVersion, as in objstore/wire/protocol.py.
+  # The protocol number of appVersion, as in objstore/core/wire/protocol.py.
   objstore/protocol: "1"

@@ -2,12 +2,12 @@
 
 from objstore.account.handlers.read import missing
 from objstore.account.service import AccountService, metadata_of
+from objstore.backend.dbserver.server import newer_timestamp_headers
 from objstore.core.errors import NotFound
-from objstore.dbserver.server import newer_timestamp_headers
+from objstore.core.wire import account_info
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
-from objstore.wire import account_info
 
 
 def post(service: AccountService, request: Request) -> Response:

@@ -1,16 +1,16 @@
 """PUT of an account, and PUT and ROWS of containers' rows, by which container servers report to the account."""
 
 from objstore.account.service import AccountService, metadata_of
+from objstore.backend.dbserver.server import newer_timestamp_headers
 from objstore.core.errors import NotFound
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
-from objstore.db.account.broker import AccountBroker
-from objstore.db.merge import ContainerRow, is_container_deleted
-from objstore.dbserver.server import newer_timestamp_headers
+from objstore.core.wire import account_info, account_update
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
-from objstore.wire import account_info, account_update
+from objstore.storage.db.account.broker import AccountBroker
+from objstore.storage.db.merge import ContainerRow, is_container_deleted
 
 
 def put(service: AccountService, request: Request) -> Response:

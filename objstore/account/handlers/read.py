@@ -1,23 +1,23 @@
-"""HEAD and GET of an account: the headers of wire/account_info.py, and the listing."""
+"""HEAD and GET of an account: the headers of core/wire/account_info.py, and the listing."""
 
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from objstore.account.service import AccountService
+from objstore.backend.dbserver.server import digest_headers, is_quorum_read
 from objstore.core import listing
 from objstore.core.errors import NotFound
 from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp
-from objstore.db import metadata as meta
-from objstore.db.account.broker import AccountStat, AccountState
-from objstore.db.walk import Row
-from objstore.dbserver.server import digest_headers, is_quorum_read
+from objstore.core.wire import account_info
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
-from objstore.wire import account_info
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.account.broker import AccountStat, AccountState
+from objstore.storage.db.walk import Row
 
 
 def head(service: AccountService, request: Request) -> Response:

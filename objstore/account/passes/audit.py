@@ -1,10 +1,10 @@
-"""The account-auditor, which runs the shared audit pass (daemon/database_auditor.py) over account databases."""
+"""The account-auditor, which runs the shared audit pass (backend/daemon/database_auditor.py) over account databases."""
 
-from objstore.config.settings import reads
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.database_auditor import AccountAuditorSettings, DatabaseAuditor
-from objstore.db.account.broker import KIND
-from objstore.inventory.auditor import auditor_of
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.database_auditor import AccountAuditorSettings, DatabaseAuditor
+from objstore.backend.inventory.auditor import auditor_of
+from objstore.runtime.config.settings import reads
+from objstore.storage.db.account.broker import KIND
 
 
 @reads(AccountAuditorSettings)

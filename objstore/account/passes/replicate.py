@@ -3,16 +3,16 @@
 
 from collections.abc import Sequence
 
-from objstore.config.settings import reads
-from objstore.daemon.context import DaemonContext
-from objstore.db.account.broker import KIND
-from objstore.db.database import Database
-from objstore.db.location import Location
-from objstore.db.replication.outbound import LocalState
+from objstore.backend.daemon.context import DaemonContext
 from objstore.replication.databases.factory import make_replicator
 from objstore.replication.databases.replicator import DatabaseReplicator
 from objstore.replication.databases.settings import AccountReplicatorSettings
+from objstore.runtime.config.settings import reads
 from objstore.runtime.disk.sql import Connection
+from objstore.storage.db.account.broker import KIND
+from objstore.storage.db.database import Database
+from objstore.storage.db.location import Location
+from objstore.storage.db.replication.outbound import LocalState
 
 
 class AccountReplicationHooks:

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from objstore.client.s3 import S3Client
 from objstore.core.encryption import DEFAULT_KMS_KEY, SSE_KMS, SSE_S3, BucketEncryption, ObjectEncryption, is_key_id
-from objstore.s3.protocol.encryption_document import NOT_FOUND, parse_configuration, render_configuration
+from objstore.proxy.s3.protocol.encryption_document import NOT_FOUND, parse_configuration, render_configuration
 
 _KMS = "kms:"
 

@@ -14,7 +14,7 @@ from objstore.core.lifecycle.transitions import next_class
 from objstore.core.policy import STANDARD_CLASS
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.http.status import HTTPStatus
-from objstore.s3.protocol.lifecycle_document import render_rules, rules_of_document
+from objstore.proxy.s3.protocol.lifecycle_document import render_rules, rules_of_document
 
 _ABSENT = "NoSuchLifecycleConfiguration"
 _MINIMUM = "x-amz-transition-default-minimum-object-size"

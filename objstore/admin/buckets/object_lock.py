@@ -6,8 +6,8 @@ from objstore.client.errors import ClientError
 from objstore.client.s3 import S3Client, S3Refused
 from objstore.core.object_lock import DAYS, PERIOD_MAX, YEARS, DefaultRetention, Retention, VersionLock
 from objstore.http.s3_documents import document
-from objstore.s3.protocol import lock_documents as documents
-from objstore.s3.protocol.errors import S3Error
+from objstore.proxy.s3.protocol import lock_documents as documents
+from objstore.proxy.s3.protocol.errors import S3Error
 
 _default = re.compile(r"(governance|compliance)\s*[:, ]\s*([0-9]{1,9})\s*(d|days?|y|years?)").fullmatch
 _VERSION_ID = "x-amz-version-id"

@@ -1,7 +1,7 @@
 """Anonymous access to a bucket.
 
 A bucket can be public through its policy or its ACLs, so the level is read from the proxy's access report.
-s3/access/public_level.py changes it.
+proxy/s3/access/public_level.py changes it.
 """
 
 import json
@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from typing import Any
 from xml.etree.ElementTree import Element
 
-from objstore.authz.policy.document import stored_policy
 from objstore.client.account import Account
 from objstore.client.s3 import S3Client, response_document
-from objstore.s3.access.public_level import NO_POLICY, READ_ACL, editable_policy, is_public_statement, set_level
+from objstore.proxy.authz.policy.document import stored_policy
+from objstore.proxy.s3.access.public_level import NO_POLICY, READ_ACL, editable_policy, is_public_statement, set_level
 
 LEVELS = {
     "no": "no",

@@ -13,8 +13,8 @@ from objstore.core.bucket_replication.rules import ReplicationRule, ReplicationR
 from objstore.core.unchanged import IF_SETTING, digest_of
 from objstore.http.s3_documents import text_in
 from objstore.http.status import HTTPStatus, is_success
-from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.replication_document import render_replication_rules, replication_rules_of
+from objstore.proxy.s3.protocol.errors import S3Error
+from objstore.proxy.s3.protocol.replication_document import render_replication_rules, replication_rules_of
 
 JsonObject = Mapping[str, Any]
 _REFUSALS = (400, 403, 404, 409, 412, 501)

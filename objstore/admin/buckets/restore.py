@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from objstore.admin.buckets.part_copy import copy_in_parts
 from objstore.client.account import Account, ListingEntry
+from objstore.client.copying.names import check_name_is_kept
 from objstore.client.errors import RequestRefused
 from objstore.client.location import RemoteLocation
 from objstore.client.s3 import S3Client
@@ -17,7 +18,6 @@ from objstore.client.transfer.merge_join import merge_join
 from objstore.client.transfer.object_info import fetch_segments, head_object
 from objstore.client.transfer.server_copy import ServerCopier, is_multipart_object
 from objstore.client.transfer.workers import JobResult, JobStatus
-from objstore.copying.names import check_name_is_kept
 from objstore.core.undo import ALL, CHANGES, IF_LATEST, INCOMPLETE, MADE_PRIVATE, NOW, RESTORE, SHOWN_AT, SNAPSHOT
 from objstore.http.status import HTTPStatus
 

@@ -7,8 +7,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from objstore.client.s3 import S3Client, S3Refused
-from objstore.s3.protocol.errors import S3Error
-from objstore.s3.website.configuration import URL_HEADER, WebsiteConfiguration, WebsiteRedirect
+from objstore.proxy.s3.protocol.errors import S3Error
+from objstore.proxy.s3.website.configuration import URL_HEADER, WebsiteConfiguration, WebsiteRedirect
 
 Website = dict[str, Any] | None
 INDEX = "index.html"

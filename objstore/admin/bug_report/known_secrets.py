@@ -7,9 +7,9 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from objstore.admin.bug_report.settings import KEYMASTER_PATH, IniLine, has_plain_key, ini_files, ini_lines, read_text
-from objstore.config.errors import is_secret
-from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE
-from objstore.middleware.auth.tempauth.users import PREFIXES as USER_LINES
+from objstore.proxy.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE
+from objstore.proxy.middleware.auth.tempauth.users import PREFIXES as USER_LINES
+from objstore.runtime.config.errors import is_secret
 from objstore.runtime.disk import presence
 
 _SECRET_NAME = re.compile(r"secret|password|passwd|token|credential|(?<!access)_key$", re.IGNORECASE)

@@ -23,9 +23,9 @@ from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.log_search.lines import time_text
 from objstore.cluster.log_search.pages import LogQuery
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.core.sizes import describe_size
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.process import control
 
 _LOGS = {

@@ -11,11 +11,11 @@ from typing import NamedTuple
 
 from objstore.admin.configuration.catalog import components, is_hidden
 from objstore.admin.configuration.credentials import is_credential
-from objstore.config.cluster import HashSettings, PolicySettings
-from objstore.config.comments import without_comment
-from objstore.config.settings import boolean
 from objstore.core.activity.redaction import REDACTED
 from objstore.core.text_files import TextEncodingError, decoded
+from objstore.runtime.config.cluster import HashSettings, PolicySettings
+from objstore.runtime.config.comments import without_comment
+from objstore.runtime.config.settings import boolean
 from objstore.runtime.disk import presence
 
 _FILE_BYTES_MAX = 16 << 20

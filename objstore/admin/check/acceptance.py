@@ -12,8 +12,8 @@ from objstore.admin.check.options import CheckOptions
 from objstore.admin.check.run import context_of
 from objstore.admin.check.spool import CheckSpool, CheckState, Suspect, SuspectKind
 from objstore.admin.check.verification import EXAMINERS
-from objstore.config.cluster import Cluster
 from objstore.core.errors import DomainError
+from objstore.runtime.config.cluster import Cluster
 from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 
 

@@ -15,8 +15,8 @@ from objstore.core.object_lock import LOCK
 from objstore.core.snapshots import CATALOG_NAME, SNAPSHOTS_PREFIX
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import is_deleted
+from objstore.core.wire.check import RowContents
 from objstore.storage.resolve import META, TOMBSTONE
-from objstore.wire.check import RowContents
 
 _OF_REGISTERS = {
     "directories": "The IAM users, groups, policies and access keys of this account are gone. Their keys stop working, "
@@ -28,7 +28,7 @@ _OF_REGISTERS = {
     "ledger": "The record of what the second site has received is gone, so the sites must be compared again.",
     "maps": "The record of the bucket's shards is gone. The bucket's own listing still names them.",
 }
-"""By the name of the register's container (proxy/register.py)."""
+"""By the name of the register's container (proxy/server/register.py)."""
 _DATE = "%Y-%m-%d %H:%M:%S UTC"
 _OF_METADATA = (
     "The object has the metadata from before the lost change again. That change may have set a legal hold, a "

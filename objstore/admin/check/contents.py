@@ -20,11 +20,11 @@ from objstore.admin.check.references import MANIFEST_FLAG, OVERRIDES
 from objstore.admin.check.repairs import push_database
 from objstore.admin.check.spool import SuspectKind
 from objstore.admin.check.subjects import CheckSubject, subject_of
-from objstore.consistency.quorum import majority
+from objstore.backend.consistency.quorum import majority
 from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.stubs import STUB
-from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow, ReplicaDescription, RowContents
-from objstore.wire.container_update import listing_values
+from objstore.core.wire.check import CheckOperation, DatabaseDescription, ListedRow, ReplicaDescription, RowContents
+from objstore.core.wire.container_update import listing_values
 
 _AUDIT_S = 3600.0
 """The audit of a large file gives way to clients."""

@@ -11,9 +11,9 @@ from objstore.admin.check.options import CheckOptions
 from objstore.admin.check.references import BucketContext
 from objstore.admin.check.spool import CheckSpool, CheckState
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.check import DatabaseDescription
+from objstore.core.wire.expiry_queue import ExpiryQueue
 from objstore.runtime.clock import Clock
-from objstore.wire.check import DatabaseDescription
-from objstore.wire.expiry_queue import ExpiryQueue
 
 _SAMPLE_SPACE = 1 << 32
 _DATABASES_REMEMBERED = 1024

@@ -9,11 +9,11 @@ from typing import Any
 from objstore.admin.check.drives import RESPONSE_S, ClusterDrives, RingDrive, object_ring
 from objstore.admin.check.references import HEADERS, MANIFEST_FLAG
 from objstore.core.policy import Policy
-from objstore.erasure.decoder import Decoder
-from objstore.erasure.header import BadFragment
-from objstore.erasure.layout import Layout
+from objstore.core.wire.check import CheckOperation, DriveHolding, ReplicaDescription
+from objstore.storage.erasure.decoder import Decoder
+from objstore.storage.erasure.header import BadFragment
+from objstore.storage.erasure.layout import Layout
 from objstore.storage.resolve import LiveSet, resolve
-from objstore.wire.check import CheckOperation, DriveHolding, ReplicaDescription
 
 _SLOWEST_BYTES_PER_S = 2 << 20
 

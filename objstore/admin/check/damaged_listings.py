@@ -16,7 +16,7 @@ from objstore.admin.check.markers import OF_OBJECTS, scan_markers
 from objstore.admin.check.spool import SuspectKind
 from objstore.admin.check.subjects import subject_of
 from objstore.core.names import SHARDS_PREFIX
-from objstore.wire.check import CheckOperation
+from objstore.core.wire.check import CheckOperation
 
 _LOOK_UPS_AT_ONCE = 250
 _NAMELESS = f"SELECT DISTINCT datadir, hash FROM markers WHERE path = '' AND NOT ({OF_OBJECTS})"

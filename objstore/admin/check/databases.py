@@ -12,7 +12,7 @@ from objstore.admin.check.repairs import push_database, report_to_account
 from objstore.admin.check.spool import Suspect
 from objstore.admin.check.subjects import CheckSubject, subject_of
 from objstore.core.names import SHARDS_PREFIX, SYSTEM_ACCOUNT
-from objstore.wire.check import DatabaseDescription
+from objstore.core.wire.check import DatabaseDescription
 
 
 def examine_databases(context: CheckContext, suspects: Sequence[Suspect]) -> dict[str, list[CheckFinding]]:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from objstore.admin.check.context import CheckContext
-from objstore.wire.expiry_queue import task_of
+from objstore.core.wire.expiry_queue import task_of
 
 _CLOCK_ERROR_S = 600
 _QUEUES_PER_DAY = 100

@@ -1,4 +1,4 @@
-"""The drives of a cluster's rings, and the CHECK requests to their servers (wire/check.py).
+"""The drives of a cluster's rings, and the CHECK requests to their servers (core/wire/check.py).
 
 A drive whose server fails to respond is *silent* from then on. It gets no further requests, and what it does not show
 proves nothing.
@@ -9,22 +9,22 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from objstore.config.cluster import Cluster
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import NodeClient, Timeouts
 from objstore.core.part_power import partition_at
 from objstore.core.policy import policy_directory
+from objstore.core.wire.check import CHECK, CheckOperation, encode_request
+from objstore.core.wire.request import OF_A_DAEMON
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.runtime.config.cluster import Cluster
 from objstore.runtime.net.listen import format_address
-from objstore.wire.check import CHECK, CheckOperation, encode_request
-from objstore.wire.request import OF_A_DAEMON
 
 ACCOUNT_RING, CONTAINER_RING = "account", "container"
 RESPONSE_S = 60.0
@@ -99,7 +99,7 @@ class ClusterDrives:
     def count_silent(self, drives: Iterable[RingDrive]) -> int:
         return sum(drive.label in self.silent for drive in drives) if self.silent else 0
 
-    # Sync states (consistency/sync_state.py). They are read when they are first needed.
+    # Sync states (backend/consistency/sync_state.py). They are read when they are first needed.
 
     def stale_members(self, name: str, hash_hex: str) -> list[RingDrive]:
         partition = self.partition(name, hash_hex)

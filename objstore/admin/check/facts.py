@@ -14,9 +14,9 @@ from objstore.admin.check.lost_writes import post_in
 from objstore.admin.check.markers import DriveMarkers, read_markers
 from objstore.admin.check.references import BucketContext, ObjectMeaning, meaning_of
 from objstore.admin.check.subjects import subject_of
-from objstore.consistency.quorum import majority
+from objstore.backend.consistency.quorum import majority
 from objstore.core.entries import whole_key
-from objstore.wire.check import ListedRow
+from objstore.core.wire.check import ListedRow
 
 FACTS_AT_ONCE = 250
 

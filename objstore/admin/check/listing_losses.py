@@ -23,18 +23,18 @@ from objstore.admin.check.references import has_objects
 from objstore.admin.check.repairs import push_database, report_to_account
 from objstore.admin.check.spool import Suspect
 from objstore.admin.check.subjects import CheckSubject, subject_of
-from objstore.consistency.quorum import majority
+from objstore.backend.consistency.quorum import majority
+from objstore.backend.peers.node_client import Reply
 from objstore.core.http.headers import title
 from objstore.core.names import SHARDS_PREFIX, SYSTEM_ACCOUNT, quoted
 from objstore.core.snapshots import catalog_of
-from objstore.db import metadata as meta
-from objstore.db.stat_times import NEVER
-from objstore.peers.node_client import Reply
+from objstore.core.wire.check import CheckOperation, DatabaseDescription, DatabaseSettings, ListedRow
+from objstore.core.wire.incomplete import NEEDS_NOTHING
+from objstore.core.wire.seals import ReplicaSeal
+from objstore.core.wire.sharding import SHARD, encode
 from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
-from objstore.wire.check import CheckOperation, DatabaseDescription, DatabaseSettings, ListedRow
-from objstore.wire.incomplete import NEEDS_NOTHING
-from objstore.wire.seals import ReplicaSeal
-from objstore.wire.sharding import SHARD, encode
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.stat_times import NEVER
 
 _NAMELESS = f"""
 SELECT 1 FROM findings WHERE account = '' AND severity = '{FindingSeverity.DAMAGED}' AND NOT is_repaired

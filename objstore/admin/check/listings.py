@@ -11,11 +11,11 @@ from itertools import starmap
 from typing import Any, NamedTuple
 
 from objstore.admin.check.drives import ClusterDrives, RingDrive, database_ring
-from objstore.consistency.quorum import majority
+from objstore.backend.consistency.quorum import majority
 from objstore.core.bucket_move import MOVE_HEADER, parse_move
 from objstore.core.entry_bounds import routing_name
-from objstore.wire.check import CheckOperation, DatabaseDescription, ListedRow, RowContents
-from objstore.wire.shard_range import IN_USE
+from objstore.core.wire.check import CheckOperation, DatabaseDescription, ListedRow, RowContents
+from objstore.core.wire.shard_range import IN_USE
 
 PAGE_ROWS = 10_000
 _SYSMETA = "x-container-sysmeta-"

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.listings import ListingState
-from objstore.authz.bucket_access import bucket_access
 from objstore.core.names import SYSTEM_ACCOUNT
 from objstore.core.timestamp import Timestamp
-from objstore.proxy.filter_services import bucket_names
-from objstore.s3.protocol.target import is_bucket_name, is_reserved
-from objstore.wire.container_update import ContainerUpdate
+from objstore.core.wire.container_update import ContainerUpdate
+from objstore.proxy.authz.bucket_access import bucket_access
+from objstore.proxy.s3.protocol.target import is_bucket_name, is_reserved
+from objstore.proxy.server.filter_services import bucket_names
 
 _CONTAINERS = "SELECT path FROM replicas WHERE path LIKE '%/%' UNION SELECT path FROM containers"
 _SWIFT_ACLS = ("x-container-read", "x-container-write")

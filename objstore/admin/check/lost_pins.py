@@ -12,7 +12,7 @@ from objstore.admin.check.subjects import subject_of
 from objstore.core.names import quoted
 from objstore.core.snapshots import ABSENT, KeyPins, catalog_of
 from objstore.core.timestamp import Timestamp
-from objstore.wire.request import of_policy
+from objstore.core.wire.request import of_policy
 
 
 def loss_of_pins(context: CheckContext, facts: ObjectFacts, missing: Collection[str]) -> AcceptableLoss | None:

@@ -18,10 +18,10 @@ from objstore.core.names import RESERVED, SYSTEM_ACCOUNT, quoted
 from objstore.core.object_lock import ACCOUNT_LOCKS, BUCKET_LOCK, VERSIONS_LOCKED
 from objstore.core.snapshots import CATALOG, CATALOG_NAME, snapshots_container
 from objstore.core.version_names import versions_container
-from objstore.db.stat_times import NEVER
-from objstore.object_access.pins import OF_OBJECT
-from objstore.proxy.identities.store import MARK as USES_IAM
-from objstore.wire.check import CheckOperation, DatabaseSettings, ListedRow
+from objstore.core.wire.check import CheckOperation, DatabaseSettings, ListedRow
+from objstore.proxy.adapter.pins import OF_OBJECT
+from objstore.proxy.server.identities.store import MARK as USES_IAM
+from objstore.storage.db.stat_times import NEVER
 
 _is_secret = re.compile(r"(?i)-key(-2)?\Z|secret").search
 """The keys of temporary URLs and of container sync."""

@@ -7,9 +7,9 @@ from typing import NamedTuple
 from objstore.admin.check.copies import ObjectCopies
 from objstore.admin.check.drives import RingDrive
 from objstore.core.timestamp import InvalidTimestamp, Timestamp, decode
+from objstore.core.wire.check import ListedRow, RowContents
 from objstore.storage.losses import UNREADABLE
 from objstore.storage.resolve import DATA, META, TOMBSTONE, resolve
-from objstore.wire.check import ListedRow, RowContents
 
 _TIMESTAMP = re.compile(r"[0-9]{10}\.[0-9]{5}(?:_[0-9a-f]{1,16})?")
 

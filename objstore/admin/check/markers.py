@@ -16,9 +16,9 @@ from objstore.core.entries import entry_name, key_of
 from objstore.core.hashing import entry_digest, entry_ticks
 from objstore.core.policy import Policy
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.core.wire.check import PAGE_ITEMS_MAX, CheckOperation
+from objstore.core.wire.fragments import Fragment
 from objstore.storage.resolve import data_name
-from objstore.wire.check import PAGE_ITEMS_MAX, CheckOperation
-from objstore.wire.fragments import Fragment
 
 OF_OBJECTS = "datadir LIKE 'objects%'"
 _HASHES_AT_ONCE = 1000

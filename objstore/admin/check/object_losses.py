@@ -22,11 +22,11 @@ from objstore.admin.check.repairs import restore_copies, row_for
 from objstore.admin.check.subjects import CheckSubject, subject_of
 from objstore.admin.check.unidentified import unidentified_finding
 from objstore.admin.check.unmoved import is_placeholder
-from objstore.consistency.quorum import majority
+from objstore.backend.consistency.quorum import majority
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.check import CheckOperation
 from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 from objstore.storage.resolve import DATA, META, TOMBSTONE
-from objstore.wire.check import CheckOperation
 
 _UNREADABLE = (FindingKind.LOST, FindingKind.CORRUPT, FindingKind.UNREACHABLE)
 _OF_ROWS = (FindingKind.UNLISTED, FindingKind.OUTDATED_ROW)

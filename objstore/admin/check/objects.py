@@ -20,7 +20,7 @@ from objstore.admin.check.space import SpaceUse
 from objstore.admin.check.spool import Suspect
 from objstore.admin.check.subjects import CheckSubject, owner_of_body, subject_of
 from objstore.core import uploads
-from objstore.wire.check import ListedRow
+from objstore.core.wire.check import ListedRow
 
 Targets = Mapping[str, tuple[int | None, str]]
 """The size and the ETag, as in ObjectMeaning, of each target that exists."""

@@ -14,11 +14,11 @@ from objstore.admin.check.drives import CONTAINER_RING, RESPONSE_S, RingDrive
 from objstore.admin.check.listings import ListingState, ShardBounds
 from objstore.admin.check.lost_claims import missing_claims
 from objstore.admin.check.repairs import report_to_account, row_for
+from objstore.backend.peers.node_client import Reply
+from objstore.backend.peers.queue_rows import ROWS_AT_ONCE
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
-from objstore.peers.node_client import Reply
-from objstore.peers.queue_rows import ROWS_AT_ONCE
-from objstore.wire.container_update import ContainerUpdate, update_request
+from objstore.core.wire.container_update import ContainerUpdate, update_request
 
 
 def restore_object_rows(context: CheckContext, listing: ListingState, root: ListingState) -> bool:

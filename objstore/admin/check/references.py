@@ -20,10 +20,10 @@ from objstore.core.lifecycle.trash import stored_trash
 from objstore.core.names import RESERVED, SYSTEM_ACCOUNT
 from objstore.core.snapshots import CATALOG_NAME, SNAPSHOTS_PREFIX, KeyPins, catalog_of
 from objstore.core.stubs import BODIES_ACCOUNT, STUB, Stub
-from objstore.middleware.encryption.headers import BODY_META
-from objstore.middleware.objects.slo.headers import FLAG, SLO_SIZE
-from objstore.wire.check import ReplicaDescription
-from objstore.wire.container_update import KEPT_OVERRIDE, ROW_ETAG
+from objstore.core.wire.check import ReplicaDescription
+from objstore.core.wire.container_update import KEPT_OVERRIDE, ROW_ETAG
+from objstore.proxy.middleware.encryption.headers import BODY_META
+from objstore.proxy.middleware.objects.slo.headers import FLAG, SLO_SIZE
 
 MANIFEST_FLAG = FLAG
 _ENCRYPTED, _CONTENT_TYPE, _DELETE_AT = BODY_META.lower(), "content-type", "x-delete-at"

@@ -8,18 +8,18 @@ from collections.abc import Iterable, Sequence
 from objstore.admin.check.context import CheckContext
 from objstore.admin.check.copies import ObjectCopies
 from objstore.admin.check.drives import ACCOUNT_RING, CONTAINER_RING, RESPONSE_S, RingDrive
+from objstore.backend.peers.account_rows import AccountRows
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.queue_rows import QueueRows
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
-from objstore.peers.account_rows import AccountRows
-from objstore.peers.failure import NodeFailure
-from objstore.peers.queue_rows import QueueRows
-from objstore.wire.account_update import AccountUpdate
-from objstore.wire.check import CheckOperation, DatabaseDescription
-from objstore.wire.consistency.times import SPREAD, TO, devices_in
-from objstore.wire.container_update import ContainerUpdate
-from objstore.wire.incomplete import NEEDS_NOTHING
-from objstore.wire.request import of_policy
+from objstore.core.wire.account_update import AccountUpdate
+from objstore.core.wire.check import CheckOperation, DatabaseDescription
+from objstore.core.wire.consistency.times import SPREAD, TO, devices_in
+from objstore.core.wire.container_update import ContainerUpdate
+from objstore.core.wire.incomplete import NEEDS_NOTHING
+from objstore.core.wire.request import of_policy
 
 _PUSH_S = 10 * RESPONSE_S
 _PUSHES_MAX = 3

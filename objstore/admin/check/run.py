@@ -19,10 +19,10 @@ from objstore.admin.check.report import summary_of
 from objstore.admin.check.spool import CheckSpool, CheckState, SuspectKind
 from objstore.admin.check.unidentified import identify_losses
 from objstore.admin.check.verification import record_the_rest, verify
-from objstore.config.cluster import Cluster
 from objstore.core.errors import DomainError
+from objstore.core.wire.check import CheckOperation
 from objstore.runtime.clock import SystemClock
-from objstore.wire.check import CheckOperation
+from objstore.runtime.config.cluster import Cluster
 
 _COMMIT_S = 1.0
 _RESUMABLE_S = 7 * 86_400

@@ -25,8 +25,8 @@ from objstore.admin.check.spool import SuspectKind
 from objstore.admin.check.subjects import subject_of
 from objstore.core.policy import Policy
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.check import PAGE_ITEMS_MAX, CheckOperation, DatabaseDescription
 from objstore.storage.drive_space import FileUse
-from objstore.wire.check import PAGE_ITEMS_MAX, CheckOperation, DatabaseDescription
 
 HOLDINGS_AT_ONCE = 30_000
 """The holdings of all drives that are in memory together."""

@@ -26,12 +26,12 @@ from objstore.admin.check.markers import (
 )
 from objstore.admin.check.references import has_objects
 from objstore.admin.check.subjects import CheckSubject
-from objstore.consistency.quorum import majority, vouching_count
+from objstore.backend.consistency.quorum import majority, vouching_count
 from objstore.core.policy import Policy
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.check import CheckOperation, RowTimes
 from objstore.runtime.disk.damage_markers import UNKNOWN_HASH
 from objstore.storage.resolve import DATA, data_name, meta_name, tombstone_name
-from objstore.wire.check import CheckOperation, RowTimes
 
 _SUBJECT = CheckSubject(item="writes that a drive cannot identify")
 _LACKS_ROWS = f"SELECT 1 FROM damaged_listings UNION ALL SELECT 1 FROM markers WHERE hash = ? AND NOT ({OF_OBJECTS})"

@@ -4,7 +4,7 @@ They are found, and can be given up, like lost writes. See doc/formats/takeover.
 """
 
 from objstore.core import row_etag
-from objstore.wire.check import ListedRow, RowContents
+from objstore.core.wire.check import ListedRow, RowContents
 
 PLACEHOLDER_ETAG = "592efd78df89afdc0b315a4a5b088173"
 """The ETag in the row of a placeholder."""

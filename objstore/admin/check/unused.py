@@ -28,7 +28,7 @@ from objstore.core import uploads
 from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
 from objstore.core.stubs import FROM_ID
-from objstore.db.location import CONTAINERS
+from objstore.storage.db.location import CONTAINERS
 
 _UNUSED = f"(hash = ? OR alias = ?) AND use = {SpaceUse.UNEXPLAINED:d}"
 

@@ -20,9 +20,9 @@ from objstore.admin.check.spool import Suspect, SuspectKind
 from objstore.admin.check.subjects import CheckSubject
 from objstore.admin.check.unused import examine_unused
 from objstore.core.sizes import describe_size
-from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.storage.db.location import ACCOUNTS, CONTAINERS
 
 ROUNDS_MAX = 4
 _REPAIRS_AT_ONCE = 8

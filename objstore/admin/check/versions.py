@@ -32,7 +32,7 @@ from objstore.core.version_names import (
     version_name,
     versions_container,
 )
-from objstore.object_layer.legacy import container_named
+from objstore.proxy.object_layer.legacy import container_named
 
 HEADERS = (LINK_TARGET, VERSION_LINK, NULL_WRITTEN, BODY_OF)
 

@@ -16,14 +16,14 @@ from objstore.admin.configuration.ini_edits import IniDraft, IniPlace
 from objstore.cluster.configuration.agreement import AGREED, filter_section
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.local.servers import current_nodes
-from objstore.config.cluster import LIMITS_SECTION, OWN_SECTION, LimitSettings, OwnSettings
-from objstore.config.errors import is_secret
-from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
-from objstore.config.inifile import DEFAULT
-from objstore.config.report import pipeline, section_of
-from objstore.config.server import ROLE_PORTS, ServerSettings
-from objstore.config.settings import did_you_mean
 from objstore.core.errors import DomainError
+from objstore.runtime.config.cluster import LIMITS_SECTION, OWN_SECTION, LimitSettings, OwnSettings
+from objstore.runtime.config.errors import is_secret
+from objstore.runtime.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
+from objstore.runtime.config.inifile import DEFAULT
+from objstore.runtime.config.report import pipeline, section_of
+from objstore.runtime.config.server import ROLE_PORTS, ServerSettings
+from objstore.runtime.config.settings import did_you_mean
 from objstore.runtime.disk import presence
 
 SHARED_KEYS = tuple(key for key, (_, readers) in AGREED.items() if len(readers) > 1)

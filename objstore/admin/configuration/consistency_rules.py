@@ -10,12 +10,12 @@ from objstore.admin.reports.stored_totals import local_drives
 from objstore.admin.versioned_buckets import ConsistencyNeeded, listed, needs_strong_consistency, versioned_buckets
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import OWN_SECTION, load_cluster
-from objstore.config.site import SiteFile
-from objstore.db.location import CONTAINERS
+from objstore.core.wire.consistency.times import AVAILABLE, STRONG
+from objstore.runtime.config.cluster import OWN_SECTION, load_cluster
+from objstore.runtime.config.site import SiteFile
 from objstore.runtime.disk import presence
 from objstore.runtime.process import lock
-from objstore.wire.consistency.times import AVAILABLE, STRONG
+from objstore.storage.db.location import CONTAINERS
 
 _CONSISTENCY, _PROXY_CONSISTENCY = f"{OWN_SECTION}.consistency", "proxy-server.consistency"
 

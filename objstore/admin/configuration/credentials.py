@@ -12,12 +12,12 @@ from dataclasses import dataclass
 from objstore.admin.configuration.catalog import NodeCatalog
 from objstore.admin.configuration.ini_edits import IniDraft, IniPlace
 from objstore.cluster.configuration.document import ClusterConfig, ConfigEntry
-from objstore.config.errors import ConfigError
-from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE
-from objstore.middleware.auth.tempauth.settings import TempauthSettings
-from objstore.middleware.auth.tempauth.users import GENERATION_LINE, PREFIXES
-from objstore.middleware.encryption.keymaster import SECRET
-from objstore.middleware.encryption.root_secrets import decoded
+from objstore.proxy.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE
+from objstore.proxy.middleware.auth.tempauth.settings import TempauthSettings
+from objstore.proxy.middleware.auth.tempauth.users import GENERATION_LINE, PREFIXES
+from objstore.proxy.middleware.encryption.keymaster import SECRET
+from objstore.proxy.middleware.encryption.root_secrets import decoded
+from objstore.runtime.config.errors import ConfigError
 
 ROOT_SECRET = f"keymaster.{SECRET}"
 TOKEN_KEYS = "tempauth.fernet_keys"

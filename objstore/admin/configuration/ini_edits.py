@@ -6,7 +6,7 @@ from pathlib import Path
 
 from objstore.cluster.etc_checksums import require_intact
 from objstore.cluster.ini_editor import IniEditor, encoding_of, entry_text, read_text, write_text
-from objstore.config.inifile import DEFAULT, IniEntry, IniFile, read_ini
+from objstore.runtime.config.inifile import DEFAULT, IniEntry, IniFile, read_ini
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 

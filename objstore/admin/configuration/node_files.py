@@ -25,17 +25,17 @@ from objstore.admin.configuration.credentials import (
 from objstore.admin.configuration.ini_edits import IniDraft, IniPlace
 from objstore.admin.section_file import editing
 from objstore.admin.supervisor import reload_and_wait
-from objstore.authz.console_sessions import LOGOUTS_ENTRY
+from objstore.cluster.configuration.console_sessions import LOGOUTS_ENTRY
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import ConfigRecord, read_record, write_record
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.errors import ConfigError, with_location
-from objstore.config.report import check
-from objstore.config.site import SITE_ENTRY
 from objstore.core.rate_limits import is_limit_entry
-from objstore.middleware.auth.tempauth.settings import TempauthSettings
-from objstore.middleware.auth.tempauth.users import CHECK_INTERVAL_S
-from objstore.middleware.encryption.keymaster import KeymasterSettings, keyring_of
+from objstore.proxy.middleware.auth.tempauth.settings import TempauthSettings
+from objstore.proxy.middleware.auth.tempauth.users import CHECK_INTERVAL_S
+from objstore.proxy.middleware.encryption.keymaster import KeymasterSettings, keyring_of
+from objstore.runtime.config.errors import ConfigError, with_location
+from objstore.runtime.config.report import check
+from objstore.runtime.config.site import SITE_ENTRY
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 

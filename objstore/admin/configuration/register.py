@@ -10,19 +10,19 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Protocol
 
+from objstore.backend.peers.waker import wake_drives
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import identity_of
 from objstore.cluster.strict_json import Fields
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
-from objstore.config.cluster import load_cluster
 from objstore.core.limits import Limits
 from objstore.http.client.peer_identity import calling_as
-from objstore.peers.waker import wake_drives
-from objstore.proxy.app import ProxyApp, make_services
-from objstore.proxy.register import VALUE_BYTES_MAX, RegisterUnavailable, SealedRegisters
-from objstore.proxy.settings import ProxySettings
+from objstore.proxy.server.app import ProxyApp, make_services
+from objstore.proxy.server.register import VALUE_BYTES_MAX, RegisterUnavailable, SealedRegisters
+from objstore.proxy.server.settings import ProxySettings
 from objstore.runtime import green
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import shutdown
 

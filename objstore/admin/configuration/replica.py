@@ -1,7 +1,7 @@
 """Keeps a node's copy of the configuration equal to the register, and sends changes to the other nodes.
 
 The register orders all changes. Sending a change only makes it take effect sooner, because every node also polls the
-register (node/config_follower.py). A cluster in one directory needs no register, since it has only one copy.
+register (admin/node/config_follower.py). A cluster in one directory needs no register, since it has only one copy.
 
 While the register cannot be written, as on full drives, a removed user must still lose access. The edited lines then
 travel with the sender's configuration, and each node treats them as edits of its own files (credentials.py).
@@ -25,6 +25,7 @@ from objstore.admin.configuration.credentials import (
 )
 from objstore.admin.configuration.node_files import LOCK_S, NodeFiles
 from objstore.admin.fan_out import query_other_nodes
+from objstore.backend.consistency.quorum import quorum_size
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.agent.rpc import ROUND_S, AgentRpc, peer_of
 from objstore.cluster.configuration.document import ENTRIES_MAX, VALUE_MAX, ClusterConfig
@@ -33,8 +34,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
-from objstore.consistency.quorum import quorum_size
-from objstore.proxy.register import RegisterUnavailable, WrongRegisterKey
+from objstore.proxy.server.register import RegisterUnavailable, WrongRegisterKey
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import lock
 
@@ -146,7 +146,8 @@ def latest_of_nodes(directory: ClusterDirectory, cause: str, *, needs_quorum: bo
 def self_correcting(directory: ClusterDirectory, config: ClusterConfig, silent: Collection[str]) -> set[str]:
     """Returns those of the nodes that have missed a change which certainly apply it before they serve again.
 
-    If half of the nodes have missed it, they may be confirming each other's configuration (node/config_follower.py).
+    If half of the nodes have missed it, they may be confirming each other's configuration
+    (admin/node/config_follower.py).
     """
     nodes = connect(directory).members.nodes
     if len(silent) >= quorum_size(len(nodes)):

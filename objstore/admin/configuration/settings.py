@@ -22,20 +22,20 @@ from objstore.admin.configuration.replica import Changes, NodeReply, locked_repl
 from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.reloads import THIS_MACHINE
 from objstore.admin.versioned_buckets import ConsistencyNeeded
+from objstore.backend.daemon.settings import LOW_CPU_SETTINGS
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S
 from objstore.cluster.configuration.agreement import AGREED
 from objstore.cluster.configuration.document import ClusterConfig, ConfigEntry
 from objstore.cluster.configuration.record import read_record, write_record
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import load_cluster
-from objstore.config.comments import has_comment
-from objstore.config.site import SITE_ENTRY
-from objstore.daemon.settings import LOW_CPU_SETTINGS
-from objstore.middleware.encryption.root_secrets import SECRET_BYTES_MIN
-from objstore.proxy.register import RegisterUnavailable
+from objstore.proxy.middleware.encryption.root_secrets import SECRET_BYTES_MIN
+from objstore.proxy.s3.minio_behaviour import MINIO_DEFAULTS
+from objstore.proxy.server.register import RegisterUnavailable
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.comments import has_comment
+from objstore.runtime.config.site import SITE_ENTRY
 from objstore.runtime.process import lock
-from objstore.s3.minio_behaviour import MINIO_DEFAULTS
 
 HIDDEN = "(secret)"
 _VALUE_MAX = 4096

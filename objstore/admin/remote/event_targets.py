@@ -4,7 +4,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from objstore.admin.remote.client import ConsoleClient
-from objstore.container.passes.notify.addresses import TargetAddress
+from objstore.cluster.event_targets.addresses import TargetAddress
 from objstore.core.events.targets import EventTarget
 
 _LIST_MAX = 10_000

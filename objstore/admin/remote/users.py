@@ -7,8 +7,8 @@ from objstore.admin.remote.client import ConsoleClient, texts
 from objstore.admin.users.iam_users import IamUser
 from objstore.admin.users.user_file import NewUser, UserError
 from objstore.cluster.strict_json import Fields
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
-from objstore.middleware.auth.tempauth.users import User
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.users import User
 
 _LIST_MAX = 1_000_000
 _NOT_SHOWN = (

@@ -10,6 +10,7 @@ from typing import Any
 
 from objstore.admin.fan_out import NodeResponses, query_other_nodes
 from objstore.admin.reports.node_report import node_report, reason_to_json
+from objstore.backend.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.health.diagnosis import RELIEF_STEP, cause_indexes, drive_of, health_fields, request_impact
@@ -39,9 +40,8 @@ from objstore.cluster.status.site import site_summary
 from objstore.cluster.status.transfers import backfill_risks, is_planned_backfill
 from objstore.cluster.status.verification import VerificationSummary, combined_verification, verification_in
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.process import control
 
 RESPONSE_TIMEOUT_S = 5.0

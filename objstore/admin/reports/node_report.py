@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from objstore.admin.reports.moves import Drive, left_to_move
+from objstore.backend.daemon import recon
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import SMALL_CLUSTER_NODES
 from objstore.cluster.health.availability import DrivePlace
@@ -25,9 +26,8 @@ from objstore.cluster.status.progress import FillProgress
 from objstore.cluster.status.report import Status, affects_node_state, cluster_status
 from objstore.cluster.status.upgrade import background_work
 from objstore.cluster.status.verification import local_verification
-from objstore.config.errors import ConfigError
-from objstore.daemon import recon
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.process import control
 
 MOVES_S = 1.0

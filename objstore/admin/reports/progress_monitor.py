@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from objstore.admin.fan_out import query_other_nodes
+from objstore.backend.daemon import recon
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.backfill import BackfillCounter, PartitionStates
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
@@ -28,11 +29,10 @@ from objstore.cluster.recovery.etc_files import EtcSignature, signature_of
 from objstore.cluster.status.collect import Rings, load_rings
 from objstore.cluster.status.progress import REBALANCE, REBUILD, RECON_KIND, FillProgress
 from objstore.cluster.strict_json import Fields
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.daemon import recon
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import failed_drives, presence
 from objstore.runtime.disk.devices import is_mounted
 from objstore.storage.inspection import OccupiedSpace, occupied_space

@@ -14,23 +14,23 @@ from urllib.parse import unquote
 
 from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.reports.stored_totals import GRACE_S, RESPONSE_TIMEOUT_S, SCAN_S, local_drives
-from objstore.authz.request_parser import visible_container
-from objstore.authz.s3_acl import owner_of
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.core.policy import STANDARD_CLASS
 from objstore.core.rate_limits import BUCKET, USER
 from objstore.core.stubs import BODIES_ACCOUNT, BodyContainer
 from objstore.core.usage import CLASS, CREATOR_SYSMETA, StoredSize, summed
-from objstore.db import metadata, on_disk
-from objstore.db.container.stat import read_totals
-from objstore.db.location import CONTAINERS, Location
-from objstore.db.replication.summary import unbuilt_stat_of
-from objstore.db.scanner import DatabaseScanner, UnreadableDatabase, read_file
-from objstore.db.usage_ledger import UsageRows
+from objstore.proxy.authz.request_parser import visible_container
+from objstore.proxy.authz.s3_acl import owner_of
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives
 from objstore.runtime.disk import presence
+from objstore.storage.db import metadata, on_disk
+from objstore.storage.db.container.stat import read_totals
+from objstore.storage.db.location import CONTAINERS, Location
+from objstore.storage.db.replication.summary import unbuilt_stat_of
+from objstore.storage.db.scanner import DatabaseScanner, UnreadableDatabase, read_file
+from objstore.storage.db.usage_ledger import UsageRows
 
 _BUSY_TIMEOUT_S = 0.5
 _OWN_SCAN_S = 10.0

@@ -17,11 +17,11 @@ from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.drive_contents import partitions_in
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.db.account.totals import StoredTotals, account_totals
-from objstore.db.connection import Busy
-from objstore.db.errors import MissingStat
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import presence
+from objstore.storage.db.account.totals import StoredTotals, account_totals
+from objstore.storage.db.connection import Busy
+from objstore.storage.db.errors import MissingStat
 
 SCAN_S = 2.0
 """The deadline for reading the databases of a node. A node with more accounts reports those that it has read."""

@@ -10,7 +10,6 @@ from typing import Any
 from objstore.admin.reports.stored_buckets import cluster_buckets
 from objstore.admin.site.ledger import FieldValues
 from objstore.admin.site.store import SiteConflict, SiteError, SiteStore
-from objstore.authz.object_lock import BYPASSES, LIFTED_HOLD
 from objstore.core.account_names import short_account
 from objstore.core.entries import HAS_ENTRIES, null_name
 from objstore.core.info import AccountInfo, ContainerInfo
@@ -20,14 +19,15 @@ from objstore.core.site import BUCKET_ID, HAS_VERSIONS, followed_headers
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import hidden_container
 from objstore.core.version_names import versions_container
+from objstore.core.wire import container_info
+from objstore.core.wire.consistency.times import timestamp_in
+from objstore.core.wire.object_read import CHANGED, OPEN_EXPIRED
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import BUCKET_NAMES, BucketNames
-from objstore.object_layer.replicas.holds import lifted_hold
+from objstore.proxy.authz.object_lock import BYPASSES, LIFTED_HOLD
+from objstore.proxy.object_layer.replicas.holds import lifted_hold
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
-from objstore.wire import container_info
-from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 
 _SYSMETA = "x-container-sysmeta-"
 ID_FIELD, NAME_FIELD, _POLICY_FIELD = _SYSMETA + BUCKET_ID, "has-name", "policy"

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from objstore.admin.site.store import SiteError
 from objstore.client import site_messages
 from objstore.client.site_messages import Message
-from objstore.config.site import SitePairing
+from objstore.runtime.config.site import SitePairing
 
 TOKEN_PREFIX = "objstore-site-"
 

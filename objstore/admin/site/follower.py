@@ -20,12 +20,12 @@ from objstore.admin.site.store import REPORT, SiteError, SiteReport, SiteStore, 
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.status.site import SUMMARY_FILE
-from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, LEAVING, PAUSED, STANDBY, SitePairing
-from objstore.config.site_roles import SiteRole, role_changes
+from objstore.runtime.config.site import ACTIVE, CHECK_INTERVAL_S, LEAVING, PAUSED, STANDBY, SitePairing
+from objstore.runtime.config.site_roles import SiteRole, role_changes
 
 _RENEWAL_S, _LEASE_S = 5.0, 30.0
 _UNREACHED_NODE_S = 35.0
-"""A node that misses a change of the configuration serves until its own lease ends (node/config_lease.py)."""
+"""A node that misses a change of the configuration serves until its own lease ends (admin/node/config_lease.py)."""
 _TICK_S, _HURRIED_TICK_S = 1.0, 0.2
 _REST_S, _REST_PER_ITEM_S = 2.0, 0.05
 """The pause after a round without changes grows with the number of buckets, which bounds the cost at rest."""

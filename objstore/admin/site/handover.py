@@ -12,8 +12,8 @@ from typing import NamedTuple
 from objstore.admin.site import channel
 from objstore.admin.site.channel import SiteUnreachable
 from objstore.admin.site.store import SiteError, SiteReport, SiteStore, change_pairing, read_pairing
-from objstore.config.site import PAUSED, STANDBY, SitePairing
-from objstore.config.site_roles import SiteRole
+from objstore.runtime.config.site import PAUSED, STANDBY, SitePairing
+from objstore.runtime.config.site_roles import SiteRole
 
 CATCH_UP_S = 10.0
 """The default for the time in which the standby must get what was acknowledged before the command."""

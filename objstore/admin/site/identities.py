@@ -10,7 +10,9 @@ from objstore.admin.configuration.replica import locked_replica, send_to_others
 from objstore.admin.configuration.settings import store_entry
 from objstore.admin.site.ledger import FieldValues
 from objstore.admin.site.store import SiteConflict, SiteStore
-from objstore.authz.iam.directory import (
+from objstore.cluster.configuration.record import read_record
+from objstore.core.rate_limits import is_limit_entry
+from objstore.proxy.authz.iam.directory import (
     IamAccessKey,
     IamDirectory,
     IamIdentity,
@@ -19,10 +21,8 @@ from objstore.authz.iam.directory import (
     IamServiceAccount,
     ManagedPolicy,
 )
-from objstore.authz.iam.service import DirectoryChangeRefused
-from objstore.cluster.configuration.record import read_record
-from objstore.core.rate_limits import is_limit_entry
-from objstore.middleware.auth.tempauth.users import GENERATION_LINE
+from objstore.proxy.authz.iam.service import DirectoryChangeRefused
+from objstore.proxy.middleware.auth.tempauth.users import GENERATION_LINE
 from objstore.runtime import green
 
 AUTHOR = "the other site"

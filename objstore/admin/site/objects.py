@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 from objstore.admin.site.buckets import AccountItems, BucketItems
 from objstore.admin.site.store import SiteError, SiteStore
-from objstore.config.site import SitePairing
 from objstore.core.bucket_replication.rules import (
     Destination,
     ReplicationRule,
@@ -19,12 +18,13 @@ from objstore.core.bucket_replication.targets import OBJSTORE, ReplicationTarget
 from objstore.core.info import ContainerInfo
 from objstore.core.site import SITE_MARK, site_mark
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire import container_info
+from objstore.core.wire.consistency.times import timestamp_in
+from objstore.core.wire.container_change import POSTED
 from objstore.http.wsgi.replication_targets import REPLICATION_TARGETS, ReplicationTargetService
-from objstore.replication.buckets.service import replication_of
+from objstore.proxy.bucket_replication.service import replication_of
 from objstore.runtime import green
-from objstore.wire import container_info
-from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.container_change import POSTED
+from objstore.runtime.config.site import SitePairing
 
 _SYSMETA = "x-container-sysmeta-"
 _UNSHARED = "unshared"

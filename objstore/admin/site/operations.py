@@ -16,9 +16,9 @@ from objstore.admin.site.store import SiteError, SiteReport, SiteStore, change_p
 from objstore.client.site_messages import Message
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, SitePairing
-from objstore.config.site_roles import SiteRole
 from objstore.core.rate_limits import RateLimit
+from objstore.runtime.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, SitePairing
+from objstore.runtime.config.site_roles import SiteRole
 
 ACTIONS = {
     "token": ("url", "ca_file", "allow_http"),

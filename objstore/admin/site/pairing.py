@@ -17,18 +17,18 @@ from objstore.admin.site.identities import ConfigurationItem, IamItems
 from objstore.admin.site.ledger import SHARD_COUNT
 from objstore.admin.site.safeguards import ENCRYPTS_ALL, cluster_safeguards, take_over_encryption
 from objstore.admin.site.store import SiteError, SiteStore, change_pairing, read_pairing
-from objstore.authz.built_in_users import BUILT_IN_USERS
 from objstore.client.site_messages import Message
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.self_signed import SelfSignedFiles
-from objstore.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, JOINING, LEAVING, STANDBY, SitePairing
 from objstore.core.addresses import is_loopback
 from objstore.core.rate_limits import is_limit_entry
 from objstore.core.site import json_digest
-from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, cluster_key
-from objstore.middleware.auth.tempauth.users import GENERATION_LINE, option_for
+from objstore.core.wire.identity import cluster_id
+from objstore.proxy.authz.built_in_users import BUILT_IN_USERS
+from objstore.proxy.middleware.auth.tempauth.access_keys import CHOSEN_LINE, cluster_key
+from objstore.proxy.middleware.auth.tempauth.users import GENERATION_LINE, option_for
+from objstore.runtime.config.site import ACTIVE, CHECK_INTERVAL_S, INVITING, JOINING, LEAVING, STANDBY, SitePairing
 from objstore.runtime.disk import presence
-from objstore.wire.identity import cluster_id
 
 INVITATION_S = 3600
 _INVENTORY_S, _JOIN_S = 600.0, 180.0

@@ -24,11 +24,11 @@ from objstore.admin.site.ledger import (
 from objstore.admin.site.objects import BucketProgress, SiteObjects
 from objstore.admin.site.safeguards import bucket_safeguards
 from objstore.admin.site.store import SiteConflict, SiteStore
-from objstore.config.errors import ConfigError
-from objstore.config.site import STANDBY, SitePairing
 from objstore.core.errors import DomainError
 from objstore.core.site import json_digest
 from objstore.http.wsgi.internal_client import ListingFailed
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.site import STANDBY, SitePairing
 
 USERS = "users"
 FAILURES = (DomainError, ConfigError, ListingFailed, OSError)

@@ -4,7 +4,7 @@ import time
 from typing import Any
 
 from objstore.admin.site.store import SiteReport
-from objstore.config.site import ACTIVE, INVITING, JOINING, LEAVING, PAUSED, STANDBY, SitePairing
+from objstore.runtime.config.site import ACTIVE, INVITING, JOINING, LEAVING, PAUSED, STANDBY, SitePairing
 
 LATE_S = 300.0
 _ROLES = {

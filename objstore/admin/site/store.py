@@ -16,18 +16,18 @@ from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import load_cluster
-from objstore.config.site import SITE_ENTRY, SitePairing
 from objstore.core.errors import DomainError
 from objstore.core.existence import Existence
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient
-from objstore.proxy.app import ProxyApp, make_services
-from objstore.proxy.deletion_evidence import DeletionEvidence
-from objstore.proxy.register import VALUE_BYTES_MAX, SealedRegisters
-from objstore.proxy.settings import ProxySettings
+from objstore.proxy.server.app import ProxyApp, make_services
+from objstore.proxy.server.deletion_evidence import DeletionEvidence
+from objstore.proxy.server.register import VALUE_BYTES_MAX, SealedRegisters
+from objstore.proxy.server.settings import ProxySettings
 from objstore.runtime import green
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.site import SITE_ENTRY, SitePairing
 from objstore.runtime.process import shutdown
 
 REPORT = "report"

@@ -1,6 +1,6 @@
 """The access keys in a proxy's configuration, which are stored in the sections of tempauth and ldapauth.
 
-middleware/auth/tempauth/access_keys.py describes the line format and explains why lines are never removed.
+proxy/middleware/auth/tempauth/access_keys.py describes the line format and explains why lines are never removed.
 """
 
 from collections.abc import Iterator, Sequence
@@ -8,12 +8,12 @@ from collections.abc import Iterator, Sequence
 from objstore.admin.section_file import SectionFile
 from objstore.admin.users.user_file import TEMPAUTH, UserError
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.config.inifile import IniEntry
-from objstore.config.site import SiteFile
-from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key, default_pair, parse_pairs
-from objstore.middleware.auth.tempauth.users import User, parse_users
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair, cluster_key, default_pair, parse_pairs
+from objstore.proxy.middleware.auth.tempauth.users import User, parse_users
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError, ConfigProblem
+from objstore.runtime.config.inifile import IniEntry
+from objstore.runtime.config.site import SiteFile
 from objstore.runtime.disk.fs import Fs
 
 LDAPAUTH = "ldapauth"

@@ -1,4 +1,4 @@
-"""Calls of the IAM API for commands, with the token of the user's Swift API session (s3/iam/endpoint.py)."""
+"""Calls of the IAM API for commands, with the token of the user's Swift API session (proxy/s3/iam/endpoint.py)."""
 
 from collections.abc import Mapping
 from urllib.parse import unquote, urlencode

@@ -4,12 +4,12 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from objstore.admin.internal_proxy import internal_proxy
-from objstore.authz.iam.directory import IamDirectory
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import load_cluster
+from objstore.proxy.authz.iam.directory import IamDirectory
+from objstore.proxy.s3.minio_admin.entries import policy_names
 from objstore.runtime import green
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.process import shutdown
-from objstore.s3.minio_admin.entries import policy_names
 
 
 class IamUser(NamedTuple):

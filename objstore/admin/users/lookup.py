@@ -5,11 +5,11 @@ from typing import NamedTuple
 
 from objstore.admin.internal_proxy import internal_proxy
 from objstore.admin.users.access_key_file import AccessKeyFile
-from objstore.authz.iam.directory import IamDirectory
-from objstore.authz.iam.service import KEYSTONE_ID, IdentitiesUnavailable
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import load_cluster
+from objstore.proxy.authz.iam.directory import IamDirectory
+from objstore.proxy.authz.iam.service import KEYSTONE_ID, IdentitiesUnavailable
 from objstore.runtime import green
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import shutdown
 

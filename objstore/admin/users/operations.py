@@ -19,14 +19,14 @@ from objstore.admin.users.lookup import read_iam_directory
 from objstore.admin.users.removals import removed_users
 from objstore.admin.users.shared_edit import EditOutcome, edit_everywhere
 from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, UserFile
-from objstore.authz.iam.directory import IamDirectory
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
-from objstore.middleware.auth.tempauth.users import User, option_for
+from objstore.proxy.authz.iam.directory import IamDirectory
+from objstore.proxy.middleware.auth.tempauth.access import RESELLER_ADMIN
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.users import User, option_for
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import lock
 from objstore.runtime.random_keys import random_key

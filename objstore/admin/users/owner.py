@@ -1,7 +1,8 @@
 """The cluster's owner: one user who has the buckets of the first account and also administers the cluster.
 
 `objstore up` creates this user with a new single-machine cluster, and whenever it is given an access key of the
-operator's choice. The owner_key line of the proxy's file has a verifier of it (middleware/auth/tempauth/root_keys.py).
+operator's choice. The owner_key line of the proxy's file has a verifier of it
+(proxy/middleware/auth/tempauth/root_keys.py).
 
 Each node is started with the same access key and derives the same lines from it. A node that is started with another
 key publishes its lines like any edit of its file (admin/configuration/credentials.py).
@@ -14,13 +15,13 @@ from objstore.admin import journal
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.operations import new_key
 from objstore.admin.users.user_file import NewUser, UserError, UserFile, locked
-from objstore.authz.built_in_users import CLUSTER_OWNER
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import load_cluster
-from objstore.middleware.auth.tempauth import root_keys
-from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
-from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key
-from objstore.middleware.auth.tempauth.users import ADMIN
+from objstore.proxy.authz.built_in_users import CLUSTER_OWNER
+from objstore.proxy.middleware.auth.tempauth import root_keys
+from objstore.proxy.middleware.auth.tempauth.access import RESELLER_ADMIN
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair, cluster_key
+from objstore.proxy.middleware.auth.tempauth.users import ADMIN
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 
 OWNER = CLUSTER_OWNER

@@ -8,11 +8,11 @@ from typing import NamedTuple
 from objstore.admin.internal_proxy import internal_proxy
 from objstore.admin.section_file import SectionFile
 from objstore.admin.users.user_file import TEMPAUTH, UserFile
-from objstore.authz.iam.directory import IamDirectory
-from objstore.authz.iam.service import IdentitiesUnavailable
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import load_cluster
+from objstore.proxy.authz.iam.directory import IamDirectory
+from objstore.proxy.authz.iam.service import IdentitiesUnavailable
 from objstore.runtime import green
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import lock, shutdown
 

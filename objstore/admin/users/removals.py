@@ -21,10 +21,10 @@ from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.user_file import TEMPAUTH, UserError, UserFile, locked
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.middleware.auth.tempauth.removal_marks import RemovalMarks
-from objstore.middleware.auth.tempauth.users import parse_users
+from objstore.proxy.middleware.auth.tempauth.removal_marks import RemovalMarks
+from objstore.proxy.middleware.auth.tempauth.users import parse_users
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 

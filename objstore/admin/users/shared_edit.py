@@ -12,8 +12,8 @@ from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.core.errors import DomainError
-from objstore.middleware.auth.tempauth.users import PREFIXES
-from objstore.proxy.register import RegisterUnavailable
+from objstore.proxy.middleware.auth.tempauth.users import PREFIXES
+from objstore.proxy.server.register import RegisterUnavailable
 
 _ATTEMPTS = 10
 _USER_ENTRIES = tuple(f"{TEMPAUTH}.{prefix}" for prefix in PREFIXES)

@@ -17,7 +17,7 @@ from objstore.admin import journal
 from objstore.admin.users.shared_edit import edit_everywhere
 from objstore.admin.users.user_file import UserError, UserFile
 from objstore.cluster.directory import ClusterDirectory
-from objstore.middleware.auth.tempauth.users import CHECK_INTERVAL_S
+from objstore.proxy.middleware.auth.tempauth.users import CHECK_INTERVAL_S
 from objstore.runtime.disk.fs import Fs
 
 KEPT = 2

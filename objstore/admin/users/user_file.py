@@ -13,12 +13,18 @@ from pathlib import Path
 
 from objstore.admin.section_file import SectionFile, editing
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.comments import has_comment
-from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.config.inifile import IniEntry
-from objstore.middleware.auth.tempauth.users import GENERATION_LINE, User, option_for, parse_generations, parse_users
+from objstore.proxy.middleware.auth.tempauth.users import (
+    GENERATION_LINE,
+    User,
+    option_for,
+    parse_generations,
+    parse_users,
+)
+from objstore.runtime.config.comments import has_comment
+from objstore.runtime.config.errors import ConfigError, ConfigProblem
+from objstore.runtime.config.inifile import IniEntry
 from objstore.runtime.disk.fs import Fs
-lazy from objstore.middleware.auth.tempauth.tokens import fernet_key
+lazy from objstore.proxy.middleware.auth.tempauth.tokens import fernet_key
 
 TEMPAUTH = "tempauth"
 _TOKEN_KEYS = "fernet_keys"

@@ -9,7 +9,7 @@ from objstore.admin.users.operations import AnyUsers, access_key_to_json
 from objstore.admin.users.user_file import parse_name
 from objstore.cli.expiry import expiry
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
 
 ACTIONS = ("add-key", "list-keys", "revoke-key", "secret")
 

@@ -1,11 +1,11 @@
 """The step of `objstore up` that waits for the node's addresses, which may come up after it, as after a power cut."""
 
+from objstore.admin.node.formation import in_child_process
 from objstore.cli.terminal import OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.missing_addresses import MissingAddress, missing_addresses
 from objstore.cluster.local.servers import scan_servers
-from objstore.config.errors import ConfigError
-from objstore.node.formation import in_child_process
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.polling import polls
 from objstore.runtime.process import lock
 from objstore.runtime.process.worker import EX_TEMPFAIL

@@ -15,12 +15,12 @@ from objstore.cli.endpoint import endpoint
 from objstore.cli.s3_settings import s3_settings
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
-from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
-from objstore.middleware.auth.tempauth.users import User
+from objstore.proxy.middleware.auth.tempauth.access import RESELLER_ADMIN
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.users import User
+from objstore.proxy.s3.settings import S3Settings
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.runtime.disk import presence
-from objstore.s3.settings import S3Settings
 
 LINES_MAX = 15
 _BUCKETS_WIDTH = 80

@@ -21,6 +21,7 @@ from objstore.admin.check.options import CheckOptions
 from objstore.admin.check.report import findings_in
 from objstore.admin.check.run import STEPS, CheckProgress, UnknownBucket, can_resume, run_check
 from objstore.admin.check.spool import CheckSpool
+from objstore.backend.peers.waker import wake_drives
 from objstore.cli.cluster.arguments import add_directory, existing_directory
 from objstore.cli.cluster.check_report import plan_lines, progress_line, report_lines
 from objstore.cli.cluster.ring_changes import confirm_change
@@ -30,10 +31,9 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import identity_of
 from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.state import members
-from objstore.config.cluster import Cluster, load_cluster
 from objstore.core.errors import DomainError
 from objstore.http.client.peer_identity import calling_as
-from objstore.peers.waker import wake_drives
+from objstore.runtime.config.cluster import Cluster, load_cluster
 from objstore.runtime.disk import presence
 
 EXAMPLE = """\

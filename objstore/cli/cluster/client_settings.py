@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
-from objstore.middleware.auth.tempauth.users import User
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.users import User
 
 ALIAS = "objstore"
 """The name of the cluster in rclone and mc, and of its profile in aws."""

@@ -15,6 +15,7 @@ from typing import Any
 from objstore.admin.configuration import settings
 from objstore.admin.event_targets import LocalTargets
 from objstore.admin.journal import current_author
+from objstore.admin.node.checks import all_problems
 from objstore.admin.remote.client import ConsoleClient
 from objstore.admin.remote.event_targets import RemoteTargets
 from objstore.cli.cluster.arguments import add_cluster, existing_directory
@@ -26,12 +27,11 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import read_server
 from objstore.cluster.strict_json import Fields
-from objstore.config.errors import EX_CONFIG
-from objstore.config.server import ROLE_PORTS
-from objstore.config.shipped_files import shipped_directory
 from objstore.core.account_names import short_account
 from objstore.core.errors import DomainError
-from objstore.node.checks import all_problems
+from objstore.runtime.config.errors import EX_CONFIG
+from objstore.runtime.config.server import ROLE_PORTS
+from objstore.runtime.config.shipped_files import shipped_directory
 from objstore.runtime.disk import presence
 from objstore.runtime.process import lock
 

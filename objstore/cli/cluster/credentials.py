@@ -11,9 +11,9 @@ from objstore.admin.users.owner import OWNER
 from objstore.admin.users.user_file import UserFile
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import ServerFile
-from objstore.config.errors import ConfigError
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
-from objstore.middleware.auth.tempauth.users import User
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.users import User
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 
 

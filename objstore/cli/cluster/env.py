@@ -14,7 +14,7 @@ from objstore.cli.s3_settings import s3_settings
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
-from objstore.middleware.auth.tempauth.users import User
+from objstore.proxy.middleware.auth.tempauth.users import User
 
 EXAMPLE = """\
 example:

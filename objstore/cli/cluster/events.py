@@ -19,8 +19,8 @@ from objstore.cli.cluster.arguments import add_cluster, directory_of, existing_d
 from objstore.cli.cluster.console_login import console_of
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal, decode_input
+from objstore.cluster.event_targets.addresses import TargetAddress
 from objstore.cluster.health.rules import duration
-from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.core.account_names import full_account, short_account
 from objstore.core.events.targets import BACKLOG_LIMIT, DROP, REFUSE, EventTarget, is_target_name
 from objstore.core.text_files import TextEncodingError, decoded

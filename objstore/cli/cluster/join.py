@@ -23,10 +23,10 @@ from objstore.cluster.setup.init import PROXY_WORKERS, InitError, check_director
 from objstore.cluster.setup.node_layout import SharedSecrets
 from objstore.cluster.state.members import is_host_name
 from objstore.cluster.trust import join_token as tokens
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KeyPair
-from objstore.middleware.auth.tempauth.root_keys import verifier_of
+from objstore.proxy.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KeyPair
+from objstore.proxy.middleware.auth.tempauth.root_keys import verifier_of
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 

@@ -18,9 +18,9 @@ from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, proxy_exposure, read_server
 from objstore.cluster.strict_json import Fields
-from objstore.config.cluster import load_cluster
-from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.proxy.middleware.monitoring.metrics import metrics_token
 from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk import presence
 from objstore.runtime.net.listen import format_address, local_host
 

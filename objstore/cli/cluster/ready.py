@@ -13,9 +13,9 @@ from pathlib import Path
 from objstore.cli.environment import option_value, value_of
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.errors import ConfigError
-from objstore.config.inifile import DEFAULT, read_ini
-from objstore.config.server import ROLE_PORTS, ServerSettings
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.inifile import DEFAULT, read_ini
+from objstore.runtime.config.server import ROLE_PORTS, ServerSettings
 from objstore.runtime.net.listen import format_address, local_host
 from objstore.runtime.polling import polls
 from objstore.runtime.process import control

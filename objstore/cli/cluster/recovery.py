@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
+from objstore.admin.node.drive_keeper import directory_secrets, repair_files
 from objstore.cli.cluster.options import kms_key, owner_key
 from objstore.cli.cluster.options.kms_key import RECOVERY_VARIABLE
 from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
@@ -23,10 +24,9 @@ from objstore.cluster.recovery.sealed_copy import SealingSecret
 from objstore.cluster.recovery.survey import FoundDrive, survey
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.setup.linked_drives import has_replacement
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.node.drive_keeper import directory_secrets, repair_files
 from objstore.ring.identity.drive_label import COPY_PATH
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import expendable

@@ -15,7 +15,7 @@ from objstore.cli.cluster.options import owner_key
 from objstore.cli.terminal import OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_servers
-from objstore.config.node_unit import HEAD, NodeService, ServiceAccount, node_unit
+from objstore.runtime.config.node_unit import HEAD, NodeService, ServiceAccount, node_unit
 from objstore.runtime.disk import presence
 from objstore.runtime.process import lock
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from objstore.admin.reports.cluster_report import cluster_report
 from objstore.admin.reports.request_history import cluster_day
+from objstore.backend.daemon.pass_ import FAILURES
 from objstore.cli.cluster.arguments import add_cluster, existing_directory, supervisor_response
 from objstore.cli.cluster.status_summary import diagnosis_lines, headline, inventory_lines, is_outage, release_lines
 from objstore.cli.recon.numbers import format_bytes
@@ -29,7 +30,6 @@ from objstore.core.account_names import short_account
 from objstore.core.errors import DomainError
 from objstore.core.names import RESERVED
 from objstore.core.sizes import describe_size
-from objstore.daemon.pass_ import FAILURES
 from objstore.runtime.process.expendable import result_of
 lazy from objstore.admin.remote.reports import remote_cluster_report, remote_day
 lazy from objstore.cli.cluster.console_login import console_of

@@ -10,10 +10,10 @@ from objstore.cli.cluster.arguments import add_directory_or_conf, existing_direc
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.traffic_settings import TrafficSettings, write_mode
-from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
 from objstore.core.traffic import TrafficMode
 from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 
 EXAMPLE = """\

@@ -10,6 +10,23 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from objstore.admin.node import (
+    agent,
+    config_follower,
+    daemons,
+    drive_keeper,
+    opening,
+    rsync_daemon,
+    shared_processes,
+    steps,
+)
+from objstore.admin.node.checks import check_cluster_directory
+from objstore.admin.node.drive_checks import unusable_drives
+from objstore.admin.node.key_follower import fetch_key_before_start, with_key_follower
+from objstore.admin.node.rollback_watch import check_before_start, note_stop
+from objstore.admin.node.secret_files import repair_modes
+from objstore.admin.node.serve import programs
+from objstore.admin.node.site import with_site_follower
 from objstore.admin.node_removal import mark_earlier_removals
 from objstore.admin.opening import REQUEST as OPEN
 from objstore.cli.cluster import init, recovery, traffic, upgrade
@@ -39,28 +56,11 @@ from objstore.cluster.recovery.kms_key import FILE_NAME as KMS_FILE
 from objstore.cluster.setup import addresses, console_file, linked_drives
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError
-from objstore.config.errors import EX_CONFIG, ConfigError
-from objstore.config.inifile import IniEntry
 from objstore.core.upgrade_steps import LIMIT_MINUTES
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
-from objstore.migrate import background as upgrade_background
-from objstore.node import (
-    agent,
-    config_follower,
-    daemons,
-    drive_keeper,
-    opening,
-    rsync_daemon,
-    shared_processes,
-    steps,
-)
-from objstore.node.checks import check_cluster_directory
-from objstore.node.drive_checks import unusable_drives
-from objstore.node.key_follower import fetch_key_before_start, with_key_follower
-from objstore.node.rollback_watch import check_before_start, note_stop
-from objstore.node.secret_files import repair_modes
-from objstore.node.serve import programs
-from objstore.node.site import with_site_follower
+from objstore.migrate.upgrade import background as upgrade_background
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.runtime.config.errors import EX_CONFIG, ConfigError
+from objstore.runtime.config.inifile import IniEntry
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.features import ESSENTIAL

@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from objstore.admin.node.formation import in_child_process
 from objstore.cli.cluster.address_wait import wait_for_addresses
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default, existing_directory
 from objstore.cli.objects.remote import printable
@@ -16,23 +17,22 @@ from objstore.cli.terminal import FAILED, INTERRUPTED, OK, USAGE, CommandError, 
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.upgrade_record import change_record, read_record
-from objstore.config.errors import ConfigError
 from objstore.core.account_names import short_account
 from objstore.core.errors import DomainError
 from objstore.core.upgrade_steps import ALL_STEPS, MACHINE_STEPS, REQUIRED_STEPS, UpgradeStep
-from objstore.migrate.machine import Machine, UpgradeRefused
-from objstore.node.formation import in_child_process
+from objstore.migrate.upgrade.machine import Machine, UpgradeRefused
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.process import control, expendable, lock
 from objstore.runtime.process.current import acting_as
 from objstore.runtime.process.supervisor import CannotStart
 lazy from objstore.cli.cluster.upgrade_plan import plan_fields, plan_lines, recovery_warnings
-lazy from objstore.migrate.buckets import converting_proxy
-lazy from objstore.migrate.checks import quorum_problems
-lazy from objstore.migrate.closed import StepFailed, UpgradeStopped, closed_store
-lazy from objstore.migrate.members import is_reachable
-lazy from objstore.migrate.procedure import Upgrade, UpgradeProgress
-lazy from objstore.migrate.versions import give_up_version
-lazy from objstore.object_access.errors import StoreUnavailable
+lazy from objstore.migrate.upgrade.buckets import converting_proxy
+lazy from objstore.migrate.upgrade.checks import quorum_problems
+lazy from objstore.migrate.upgrade.closed import StepFailed, UpgradeStopped, closed_store
+lazy from objstore.migrate.upgrade.members import is_reachable
+lazy from objstore.migrate.upgrade.procedure import Upgrade, UpgradeProgress
+lazy from objstore.migrate.upgrade.versions import give_up_version
+lazy from objstore.proxy.adapter.errors import StoreUnavailable
 
 EXAMPLE = """\
 example:

@@ -10,13 +10,13 @@ from objstore.cluster.directory import ON_DRIVE, ClusterDirectory
 from objstore.cluster.health.rules import duration
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.recovery.drive_places import has_outside_drives, node_places
-from objstore.config.errors import ConfigError
 from objstore.core.sizes import describe_size
 from objstore.core.upgrade_steps import LIMIT_MINUTES, UpgradeStep
-from objstore.migrate import checks
-from objstore.migrate.checks import listed
-from objstore.migrate.machine import Machine
-from objstore.migrate.survey import START_S, survey
+from objstore.migrate.upgrade import checks
+from objstore.migrate.upgrade.checks import listed
+from objstore.migrate.upgrade.machine import Machine
+from objstore.migrate.upgrade.survey import START_S, survey
+from objstore.runtime.config.errors import ConfigError
 
 _STEPS = {
     UpgradeStep.SETTINGS: "select the packed engine in swift.conf, and keep the earlier defaults",

@@ -10,7 +10,6 @@ from objstore.admin.journal import current_author
 from objstore.admin.remote.users import RemoteUsers
 from objstore.admin.users.operations import AnyUsers, LocalUsers, new_key
 from objstore.admin.users.user_file import NewUser, UserError, parse_name
-from objstore.authz.bucket_grants import READ, WRITE, granted_buckets
 from objstore.cli.cluster import access_keys, user_list, user_rights
 from objstore.cli.cluster.access_keys import report_missed_nodes, require_visible_output
 from objstore.cli.cluster.arguments import add_cluster, existing_directory
@@ -18,8 +17,9 @@ from objstore.cli.cluster.console_login import console_of
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.core.errors import LockTimeout
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
-from objstore.middleware.auth.tempauth.users import ADMIN
+from objstore.proxy.authz.bucket_grants import READ, WRITE, granted_buckets
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.users import ADMIN
 
 EXAMPLE = """\
 example:

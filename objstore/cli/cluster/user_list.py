@@ -10,12 +10,12 @@ from objstore.admin.remote.users import RemoteUsers
 from objstore.admin.users.iam_users import IamUser
 from objstore.admin.users.operations import LocalUsers
 from objstore.admin.users.user_file import UserError
-from objstore.authz.built_in_users import BUILT_IN_USERS
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import Terminal
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.middleware.auth.tempauth.users import User
+from objstore.proxy.authz.built_in_users import BUILT_IN_USERS
+from objstore.proxy.middleware.auth.tempauth.users import User
+from objstore.runtime.config.errors import ConfigError
 
 _KEYS_SHOWN = 3
 

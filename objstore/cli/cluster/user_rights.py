@@ -8,15 +8,15 @@ from contextlib import closing
 
 from objstore.admin.supervisor import SupervisorRequestFailed, request_supervisor
 from objstore.admin.users.user_file import NewUser
-from objstore.authz.bucket_grants import PREFIXES, READ, WRITE, grant_group, granted_buckets
 from objstore.cli import login
 from objstore.cli.objects.remote import bucket_name
 from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError
 from objstore.cluster.directory import ClusterDirectory
-from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, RESELLER_READER
-from objstore.middleware.auth.tempauth.users import ADMIN, User
+from objstore.proxy.authz.bucket_grants import PREFIXES, READ, WRITE, grant_group, granted_buckets
+from objstore.proxy.middleware.auth.tempauth.access import RESELLER_ADMIN, RESELLER_READER
+from objstore.proxy.middleware.auth.tempauth.users import ADMIN, User
 
 BUCKETS_MAX = 100
 """A token carries all of its user's groups, and must fit into a header."""

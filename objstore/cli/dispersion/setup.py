@@ -9,11 +9,11 @@ from objstore.client.account import Account
 from objstore.client.connections import TlsTrust
 from objstore.client.login import PasswordV1
 from objstore.client.session import Session
-from objstore.config.cluster import Cluster, load_cluster
-from objstore.config.dispersion import DispersionSettings, load_dispersion
 from objstore.core.policy import Policy
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import Ring
+from objstore.runtime.config.cluster import Cluster, load_cluster
+from objstore.runtime.config.dispersion import DispersionSettings, load_dispersion
 
 DEFAULT_CONF = Path("/etc/swift/dispersion.conf")
 

@@ -10,8 +10,8 @@ from objstore.cluster.local import rsyncd
 from objstore.cluster.local.peer_allowlist import allowlist_of
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
 from objstore.cluster.trust.live_traffic import read_policy
-from objstore.config.errors import ConfigError
 from objstore.core.addresses import is_loopback
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.net.listen import format_address
 
 _KEY_HOLDERS = "cluster-key"

@@ -13,8 +13,8 @@ from objstore.cli.recon.checks import ahead_s
 from objstore.cli.recon.hosts import ReconHost, ReconQuery, ReconResponses, hosts, query_hosts, traffic_of
 from objstore.cli.s3_settings import s3_settings
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
-from objstore.config.errors import ConfigError
 from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.host.clock_sync import is_synchronized
 

@@ -10,6 +10,9 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
+from objstore.admin.node.checks import check_cluster_directory
+from objstore.admin.node.keymaster_check import keymaster_problems
+from objstore.admin.node.secret_files import secret_files
 from objstore.cli.cluster.arguments import add_directory, directory_of
 from objstore.cli.doctor.admission import admitted, admitted_to_rsync, check_admission
 from objstore.cli.doctor.certificates import certificate_warnings, check_certificates
@@ -35,11 +38,8 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.preflight import erasure_problems, ring_problems, secret_problems
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server, scan_server
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
-from objstore.node.checks import check_cluster_directory
-from objstore.node.keymaster_check import keymaster_problems
-from objstore.node.secret_files import secret_files
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.process import control
 lazy from objstore.admin.bug_report.sections import bug_report

@@ -7,8 +7,8 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery.drive_copies import EtcSnapshot, read_record
 from objstore.cluster.recovery.drive_places import node_places
 from objstore.cluster.recovery.survey import survey
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
+from objstore.runtime.config.errors import ConfigError
 
 _DEADLINE_S = 2.0
 

@@ -5,10 +5,10 @@ from pathlib import Path
 
 from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cluster.configuration.agreement import filter_section
-from objstore.config.cluster import FILE_NAME, OWN_SECTION
-from objstore.config.errors import ConfigError
-from objstore.config.inifile import read_ini
-from objstore.config.settings import boolean
+from objstore.runtime.config.cluster import FILE_NAME, OWN_SECTION
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.inifile import read_ini
+from objstore.runtime.config.settings import boolean
 
 
 def minio_grants_offer(etc: Path, proxy_conf: Path) -> Iterator[DoctorFinding]:

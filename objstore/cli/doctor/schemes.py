@@ -8,8 +8,8 @@ from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import proxy_exposure
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
+from objstore.runtime.config.errors import ConfigError
 
 _DEADLINE_S = 3.0
 

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from objstore.admin.importing.takeover_files import TakeoverFiles
 from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery.drive_places import node_places
-from objstore.config.errors import ConfigError
+from objstore.migrate.importing.takeover_files import TakeoverFiles
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.minio_drives import OWN_FOLDER
 
 

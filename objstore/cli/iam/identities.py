@@ -7,9 +7,9 @@ from functools import partial
 from typing import Any
 
 from objstore.admin.users.iam_client import IamClient, IamRefused, document_of, text_of
-from objstore.authz.iam.directory import EXTERNAL_PATH, GROUP, ROLE, USER
 from objstore.cli.iam.action import IamCommand, Outcome, read_document
 from objstore.cli.terminal import USAGE, CommandError, Terminal
+from objstore.proxy.authz.iam.directory import EXTERNAL_PATH, GROUP, ROLE, USER
 
 
 def _named(kind: str, arguments: argparse.Namespace) -> dict[str, str]:

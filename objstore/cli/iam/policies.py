@@ -8,7 +8,7 @@ from objstore.admin.users.iam_client import IamClient, IamRefused, document_of, 
 from objstore.cli.iam.action import IamCommand, Outcome, read_document
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
-lazy from objstore.s3.iam.openid import provider_name
+lazy from objstore.proxy.s3.iam.openid import provider_name
 
 _VERSIONS_MAX = 5
 

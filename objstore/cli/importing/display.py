@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import asdict
 
-from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.cli.importing.overall import OverallProgress
 from objstore.cli.objects.progress import ProgressLines
 from objstore.cli.objects.remote import printable
@@ -14,6 +13,7 @@ from objstore.cli.terminal import Terminal
 from objstore.client.transfer.workers import TransferProgress
 from objstore.core.sizes import describe_size
 from objstore.core.version_names import NULL
+from objstore.migrate.importing.report import ImportCounts, ImportProblem
 
 _LINE_EVERY_S, _UPDATE_EVERY_S = 10.0, 1.0
 _ERASE_LINE = "\r\x1b[2K"

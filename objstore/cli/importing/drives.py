@@ -9,15 +9,6 @@ from functools import cached_property
 from pathlib import Path
 from typing import Self
 
-from objstore.admin.importing.drives.client import DriveS3
-from objstore.admin.importing.drives.identities import drive_identities
-from objstore.admin.importing.drives.pair import DriveBucketPair, DriveStores
-from objstore.admin.importing.drives.survey import VolumeSurvey
-from objstore.admin.importing.drives.volume import MinioVolume
-from objstore.admin.importing.identities.entries import StoreIdentities
-from objstore.admin.importing.identities.passes import copy_identities
-from objstore.admin.importing.model import BucketPair
-from objstore.admin.importing.passes import ImportPass
 from objstore.cli.environment import secret
 from objstore.cli.importing.display import ImportDisplay
 from objstore.cli.importing.runs import ImportDestination, copies_identities, withholds_identities
@@ -25,6 +16,15 @@ from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError
 from objstore.client.errors import ClientError
 from objstore.core.ellipses import expanded
+from objstore.migrate.importing.drives.client import DriveS3
+from objstore.migrate.importing.drives.identities import drive_identities
+from objstore.migrate.importing.drives.pair import DriveBucketPair, DriveStores
+from objstore.migrate.importing.drives.survey import VolumeSurvey
+from objstore.migrate.importing.drives.volume import MinioVolume
+from objstore.migrate.importing.identities.entries import StoreIdentities
+from objstore.migrate.importing.identities.passes import copy_identities
+from objstore.migrate.importing.model import BucketPair
+from objstore.migrate.importing.passes import ImportPass
 from objstore.runtime.disk import presence
 
 

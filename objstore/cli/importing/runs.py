@@ -10,13 +10,6 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from objstore.admin.importing.identities.passes import LEFT_OUT
-from objstore.admin.importing.identities.rehearsal import RehearsedAdmin
-from objstore.admin.importing.journal import ImportJournal
-from objstore.admin.importing.minio_admin import MinioAdmin
-from objstore.admin.importing.model import BucketPair
-from objstore.admin.importing.passes import ImportPass
-from objstore.admin.importing.report import ImportCounts, ImportProblem
 from objstore.cli.importing.display import ImportDisplay
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
@@ -24,6 +17,13 @@ from objstore.client.s3 import S3Client
 from objstore.client.transfer.workers import Workers
 from objstore.core.imported_ids import is_foreign
 from objstore.core.version_names import NULL
+from objstore.migrate.importing.identities.passes import LEFT_OUT
+from objstore.migrate.importing.identities.rehearsal import RehearsedAdmin
+from objstore.migrate.importing.journal import ImportJournal
+from objstore.migrate.importing.minio_admin import MinioAdmin
+from objstore.migrate.importing.model import BucketPair
+from objstore.migrate.importing.passes import ImportPass
+from objstore.migrate.importing.report import ImportCounts, ImportProblem
 
 INCOMPLETE = 3
 _MAP = "--version-map records the new ones"

@@ -12,8 +12,8 @@ from objstore.cli.login import openstack_login
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.login import ExistingToken, Login, PasswordV1
 from objstore.client.s3 import S3Credentials
-from objstore.config.comments import without_comment
 from objstore.core.text_files import decoded
+from objstore.runtime.config.comments import without_comment
 from objstore.runtime.disk import presence
 
 PREFIX = "OBJSTORE_SOURCE_"

@@ -4,25 +4,25 @@ import argparse
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from objstore.admin.importing.identities.passes import LEFT_OUT, import_identities
-from objstore.admin.importing.minio_admin import MinioAdmin, is_minio
-from objstore.admin.importing.model import BucketPair
-from objstore.admin.importing.passes import ImportPass
-from objstore.admin.importing.s3.bucket import protections_of
-from objstore.admin.importing.s3.minio import MinioSource
-from objstore.admin.importing.s3.pair import S3BucketPair
-from objstore.admin.importing.source_users import SourceUsers
-from objstore.admin.importing.swift import SwiftContainerPair
 from objstore.cli.importing.display import ImportDisplay
 from objstore.cli.importing.runs import ImportDestination, check_same_names, copies_identities, withholds_identities
 from objstore.cli.importing.source import ImportSource
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError
 from objstore.client.account import Account
+from objstore.client.copying.s3.listing import bucket_names
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.login import PasswordV1
 from objstore.client.s3 import S3Client, S3Credentials
-from objstore.copying.s3.listing import bucket_names
+from objstore.migrate.importing.identities.passes import LEFT_OUT, import_identities
+from objstore.migrate.importing.minio_admin import MinioAdmin, is_minio
+from objstore.migrate.importing.model import BucketPair
+from objstore.migrate.importing.passes import ImportPass
+from objstore.migrate.importing.s3.bucket import protections_of
+from objstore.migrate.importing.s3.minio import MinioSource
+from objstore.migrate.importing.s3.pair import S3BucketPair
+from objstore.migrate.importing.source_users import SourceUsers
+from objstore.migrate.importing.swift import SwiftContainerPair
 
 _UNKNOWN_KEY = "the source does not know the access key"
 _SEGMENTS = ("_segments", "+segments")

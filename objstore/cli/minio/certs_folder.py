@@ -13,7 +13,7 @@ from pathlib import Path
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.minio.settings import checked
 from objstore.cli.minio.variables import MinioVariables
-from objstore.config.server import CLIENT_FACING_ROLES
+from objstore.runtime.config.server import CLIENT_FACING_ROLES
 from objstore.runtime.disk import presence
 from objstore.runtime.net import client_tls
 from objstore.runtime.net.server_certificate import (

@@ -29,12 +29,12 @@ from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.policies.guarantees import scheme_text
 from objstore.cluster.recovery.kms_key import store_kms_key
-from objstore.config.server import ROLE_PORTS
 from objstore.core.policy import ErasureScheme
-from objstore.erasure.library import unavailable_reason
+from objstore.runtime.config.server import ROLE_PORTS
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import current
+from objstore.storage.erasure.library import unavailable_reason
 
 EXAMPLE = """\
 example:

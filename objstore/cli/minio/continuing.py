@@ -5,15 +5,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from objstore.admin.importing.drives.continuation import Continuation, ContinuedPair
-from objstore.admin.importing.drives.listed_items import ListedItems
-from objstore.admin.importing.drives.pair import DriveBucketPair
-from objstore.admin.importing.identities.passes import copy_identities
-from objstore.admin.importing.model import BucketPair
-from objstore.admin.importing.passes import ImportPass
-from objstore.admin.importing.report import ImportProblem
-from objstore.admin.importing.stored_keys import stored_keys
-from objstore.admin.importing.takeover_files import COMPLETE, VARIABLE
 from objstore.cli.importing.drives import DriveReader
 from objstore.cli.importing.runs import ImportDestination
 from objstore.cli.minio.copying import TakeoverRun
@@ -22,7 +13,16 @@ from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, CommandError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import scan_servers
-from objstore.config.cluster import load_cluster
+from objstore.migrate.importing.drives.continuation import Continuation, ContinuedPair
+from objstore.migrate.importing.drives.listed_items import ListedItems
+from objstore.migrate.importing.drives.pair import DriveBucketPair
+from objstore.migrate.importing.identities.passes import copy_identities
+from objstore.migrate.importing.model import BucketPair
+from objstore.migrate.importing.passes import ImportPass
+from objstore.migrate.importing.report import ImportProblem
+from objstore.migrate.importing.stored_keys import stored_keys
+from objstore.migrate.importing.takeover_files import COMPLETE, VARIABLE
+from objstore.runtime.config.cluster import load_cluster
 
 _RECLAIM_AGE_S = 604_800.0
 _IS_ADDED = "added by the continuation"

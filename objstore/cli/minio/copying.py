@@ -10,15 +10,7 @@ from datetime import UTC, datetime
 from functools import cached_property, partial
 from pathlib import Path
 
-from objstore.admin.importing.drives.pair import TakeoverPair
-from objstore.admin.importing.free_space import Redundancy, check_free_space
-from objstore.admin.importing.model import BucketPair
-from objstore.admin.importing.moving.host import RunningCluster
-from objstore.admin.importing.moving.retry import end_partial_copy
-from objstore.admin.importing.passes import ImportPass
-from objstore.admin.importing.report import ImportCounts
-from objstore.admin.importing.takeover_errors import ItemsLeftOut, TakeoverError
-from objstore.admin.importing.takeover_files import MANUAL, PARTIAL, VARIABLE, TakeoverFiles
+from objstore.admin.node.interim_server import interim_server
 from objstore.cli.cluster.options import owner_key, tls_options
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.importing.command import add_arguments
@@ -36,10 +28,18 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import self_signed
 from objstore.cluster.policies.advice import REPLICAS
 from objstore.cluster.setup.linked_drives import links
-from objstore.config.cluster import load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.core.sizes import describe_size
-from objstore.node.interim_server import interim_server
+from objstore.migrate.importing.drives.pair import TakeoverPair
+from objstore.migrate.importing.free_space import Redundancy, check_free_space
+from objstore.migrate.importing.model import BucketPair
+from objstore.migrate.importing.moving.host import RunningCluster
+from objstore.migrate.importing.moving.retry import end_partial_copy
+from objstore.migrate.importing.passes import ImportPass
+from objstore.migrate.importing.report import ImportCounts
+from objstore.migrate.importing.takeover_errors import ItemsLeftOut, TakeoverError
+from objstore.migrate.importing.takeover_files import MANUAL, PARTIAL, VARIABLE, TakeoverFiles
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import CannotListen
 from objstore.runtime.net.server_certificate import load_pair

@@ -23,6 +23,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+from objstore.admin.node.drive_keeper import copy_change
 from objstore.cli.cluster.options import kms_key
 from objstore.cli.environment import option_value
 from objstore.cli.minio import exposed_directory
@@ -32,16 +33,15 @@ from objstore.cluster.recovery.drive_places import node_places
 from objstore.cluster.recovery.kms_key import read_kms_key, store_kms_key
 from objstore.cluster.recovery.recovery_key import create_recovery_key, read_recovery_key
 from objstore.cluster.recovery.sealed_copy import SealingSecret, read_copy
-from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
-from objstore.node.drive_keeper import copy_change
+from objstore.core.wire.identity import cluster_id
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA, is_mounted
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.disk.secret_modes import restrict_to_owner
 from objstore.runtime.process import expendable, lock
-from objstore.wire.identity import cluster_id
 
 _KEY_LINE = re.compile(rf"({re.escape(ON_DRIVE)}-[0-9a-f]{{16}}) (\S{{1,100}})\n")
 _SEALED = "sealed"

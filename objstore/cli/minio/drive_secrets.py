@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Mapping
 from pathlib import Path
 
+from objstore.admin.node.drive_keeper import directory_secrets
 from objstore.cli.cluster.options.kms_key import RECOVERY_VARIABLE, VARIABLE
 from objstore.cli.environment import secret
 from objstore.cli.minio.directory_place import recovery_key_on
@@ -14,7 +15,6 @@ from objstore.cluster.recovery.recovery_key import recovery_secret
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.cluster.setup.linked_drives import links
 from objstore.core.errors import DomainError
-from objstore.node.drive_keeper import directory_secrets
 from objstore.runtime.disk import presence
 from objstore.runtime.polling import polls
 

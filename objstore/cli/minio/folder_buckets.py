@@ -8,11 +8,11 @@ import logging
 from collections.abc import Collection
 from functools import partial
 
+from objstore.admin.node.durable_changes import changes_on_drives
 from objstore.cli.cluster.options.initial_buckets import InitialBucket, StartStep, create_bucket
 from objstore.client.account import Account
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery.etc_files import NotCopied
-from objstore.node.durable_changes import changes_on_drives
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process.supervisor import CannotStart
 

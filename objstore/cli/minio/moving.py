@@ -1,11 +1,11 @@
-"""Runs a move of MinIO's data or its retry (admin/importing/moving/), and says what follows from a failure."""
+"""Runs a move of MinIO's data or its retry (migrate/importing/moving/), and says what follows from a failure."""
 
-from objstore.admin.importing.moving.procedure import move
-from objstore.admin.importing.moving.retry import give_up, retry
-from objstore.admin.importing.takeover_errors import TakeoverError
-from objstore.admin.importing.takeover_files import MOVE_PARTIAL, VARIABLE
 from objstore.cli.minio.copying import TakeoverRun, as_command_error
 from objstore.cli.terminal import CommandError
+from objstore.migrate.importing.moving.procedure import move
+from objstore.migrate.importing.moving.retry import give_up, retry
+from objstore.migrate.importing.takeover_errors import TakeoverError
+from objstore.migrate.importing.takeover_files import MOVE_PARTIAL, VARIABLE
 from objstore.runtime.disk.minio_drives import OWN_FOLDER, SYSTEM_FOLDER
 
 _UNCHANGED = "nothing has been removed, and MinIO can still start on the drives"

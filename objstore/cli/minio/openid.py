@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
+from objstore.admin.node.secret_files import OPENID_SECRET_FILE
 from objstore.admin.users.iam_client import IamClient, IamRefused
 from objstore.admin.users.owner import OWNER
 from objstore.cli.cluster.options.declared import Declaration
@@ -19,8 +20,7 @@ from objstore.cli.minio.variables import MinioVariables
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.account import Account
 from objstore.cluster.directory import ClusterDirectory
-from objstore.node.secret_files import OPENID_SECRET_FILE
-from objstore.s3.iam.openid import provider_name
+from objstore.proxy.s3.iam.openid import provider_name
 
 _FAMILY = "MINIO_IDENTITY_OPENID"
 _DISCOVERY = "/.well-known/openid-configuration"

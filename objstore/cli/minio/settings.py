@@ -14,10 +14,10 @@ from objstore.cli.terminal import USAGE, CommandError
 from objstore.client.account import Account
 from objstore.client.s3 import S3Client
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.comments import has_comment
-from objstore.container.passes.notify.addresses import TargetAddress
+from objstore.cluster.event_targets.addresses import TargetAddress
 from objstore.core.events.targets import DROP, MINIO_BACKLOG_LIMIT, EventTarget, is_target_name
-from objstore.s3.access.public_level import NO_POLICY
+from objstore.proxy.s3.access.public_level import NO_POLICY
+from objstore.runtime.config.comments import has_comment
 
 CONSOLE_URL = "MINIO_BROWSER_REDIRECT_URL"
 _AUTO_ENCRYPTION = "MINIO_KMS_AUTO_ENCRYPTION"

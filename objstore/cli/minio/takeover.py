@@ -11,11 +11,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.admin.importing.takeover_files import MANUAL, MOVE, MOVE_PARTIAL, PARTIAL, VARIABLE, TakeoverFiles
 from objstore.cli.cluster.options.declared import Declaration
 from objstore.cli.environment import option_value
 from objstore.cli.terminal import USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.migrate.importing.takeover_files import MANUAL, MOVE, MOVE_PARTIAL, PARTIAL, VARIABLE, TakeoverFiles
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA

@@ -14,11 +14,11 @@ from objstore.cli.terminal import USAGE, CommandError
 from objstore.cluster.formation import peer_list
 from objstore.core.ellipses import NAMES_MAX, expanded
 from objstore.core.errors import DomainError
+from objstore.proxy.s3.protocol.target import is_bucket_name, is_reserved
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.process import expendable
-from objstore.s3.protocol.target import is_bucket_name, is_reserved
 
 _is_of_peers_drive = re.compile(
     r"(objects|tmp)(-[0-9]+)?|accounts|containers|quarantined|identity|configuration|votes|untold|settings|damaged|layout"

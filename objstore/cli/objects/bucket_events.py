@@ -12,7 +12,7 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.s3 import S3Client, response_document
 from objstore.core.events.rules import EVENT_TYPES, NotificationRule
 from objstore.core.events.targets import target_name_in
-from objstore.s3.protocol.notification_document import notification_rules_of, render_notification_rules
+from objstore.proxy.s3.protocol.notification_document import notification_rules_of, render_notification_rules
 
 EXAMPLE = """\
 example:

@@ -19,8 +19,8 @@ from objstore.core.lifecycle.plan import LifecycleAction
 from objstore.core.lifecycle.rules import DAY_S, LifecycleRule, LifecycleRules, Transition
 from objstore.core.lifecycle.trash import Trash
 from objstore.core.sizes import describe_size
-from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.lifecycle_document import render_rules, rules_of_document
+from objstore.proxy.s3.protocol.errors import S3Error
+from objstore.proxy.s3.protocol.lifecycle_document import render_rules, rules_of_document
 
 EXAMPLE = """\
 example:

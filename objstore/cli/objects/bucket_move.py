@@ -1,6 +1,6 @@
 """objstore bucket move BUCKET [--to POLICY]: plans, starts and watches the move of a bucket to another storage policy.
 
-The cluster does the work (container/passes/move/), so the command can be interrupted and repeated at any time.
+The cluster does the work (jobs/move/), so the command can be interrupted and repeated at any time.
 """
 
 import argparse

@@ -12,8 +12,8 @@ from objstore.client.account import Account
 from objstore.client.exchange import BytesBody
 from objstore.client.location import RemoteLocation
 from objstore.client.s3 import refusal_in
+from objstore.core.wire.expiry_queue import MAX_DELETE_AT
 from objstore.http.status import HTTPStatus, is_success
-from objstore.wire.expiry_queue import MAX_DELETE_AT
 
 EXAMPLE = """\
 example:

@@ -10,7 +10,6 @@ import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from objstore.authz.swift_acl import LISTINGS, REFERRER
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
@@ -22,6 +21,7 @@ from objstore.core.bucket_naming import Naming
 from objstore.core.segment_names import segments_container
 from objstore.core.unchanged import IF_ACLS, digest_of
 from objstore.http.status import HTTPStatus
+from objstore.proxy.authz.swift_acl import LISTINGS, REFERRER
 
 EXAMPLE = """\
 example:

@@ -19,7 +19,7 @@ from objstore.client.account import Account
 from objstore.client.location import RemoteLocation
 from objstore.core.names import quoted
 from objstore.core.signatures import DIGEST_BYTES
-from objstore.middleware.signed.tempurl_signature import signed_query
+from objstore.proxy.middleware.signed.tempurl_signature import signed_query
 from objstore.runtime.random_keys import random_key
 
 EXAMPLE = """\

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from objstore.cli.terminal import FAILED, CommandError, Terminal
-from objstore.config.server import ROLE_PORTS
+from objstore.runtime.config.server import ROLE_PORTS
 from objstore.runtime.polling import polls
 from objstore.runtime.process.pid_files import PidFile, command_of
 

@@ -9,12 +9,12 @@ import signal
 import sys
 from pathlib import Path
 
+from objstore.admin.node.daemons import role_of
 from objstore.cli.processes.targets import daemon_names
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.cluster.local.servers import read_server
-from objstore.config.server import ROLE_PORTS
-from objstore.node.daemons import role_of
+from objstore.runtime.config.server import ROLE_PORTS
 from objstore.runtime.polling import polls
 from objstore.runtime.process.table import TITLE, ProcessInfo, objstore_processes, read_process, signal_if
 

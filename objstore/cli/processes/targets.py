@@ -14,8 +14,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.config.factories import DAEMON_GROUP, installed
-from objstore.config.server import ROLE_PORTS
+from objstore.runtime.config.factories import DAEMON_GROUP, installed
+from objstore.runtime.config.server import ROLE_PORTS
 from objstore.runtime.disk import presence
 from objstore.runtime.process.pid_files import PidFile
 

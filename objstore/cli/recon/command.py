@@ -1,7 +1,7 @@
 """objstore-recon: queries all storage servers in the rings concurrently and summarizes their state.
 
-The options are those of swift-recon. The queries are GET /recon/… requests (middleware/monitoring/recon.py), so they
-also work against Swift's servers.
+The options are those of swift-recon. The queries are GET /recon/… requests (proxy/middleware/monitoring/recon.py), so
+they also work against Swift's servers.
 """
 
 import argparse
@@ -18,8 +18,8 @@ from objstore.cli.recon.checks import CHECKS, ReconCheck, ReconOptions
 from objstore.cli.recon.hosts import ReconHost, ReconResponses, hosts, query_hosts, sanitize_text, traffic_of
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
-from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk import presence
 
 _EXAMPLE = """\

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from objstore.cluster.trust.live_traffic import LiveTraffic
-from objstore.config.errors import ConfigError
 from objstore.core.traffic import TrafficPolicy
+from objstore.core.wire.identity import REFUSED
 from objstore.http.client.api import request
 from objstore.http.client.errors import PeerError
 from objstore.http.client.peer_identity import ClusterIdentity
@@ -21,8 +21,8 @@ from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.net.listen import format_address
-from objstore.wire.identity import REFUSED
 
 CONCURRENCY = 200
 BODY_MAX = 8 << 20

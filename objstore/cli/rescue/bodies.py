@@ -17,8 +17,8 @@ from objstore.core.entries import BODY_OF
 from objstore.core.names import RESERVED
 from objstore.core.stubs import Stub
 from objstore.core.version_names import inverted_id
+from objstore.core.wire.fragments import is_fragment_header
 from objstore.storage.metadata_merge import MANIFEST
-from objstore.wire.fragments import is_fragment_header
 
 _SYSMETA = "x-object-sysmeta-"
 _ENCRYPTED, _LINK = _SYSMETA + "crypto-body-meta", _SYSMETA + "symlink-target"

@@ -5,15 +5,15 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import BinaryIO
 
 from objstore.cli.rescue.catalog import FoundObject, NotRescued
-from objstore.erasure.decoder import Decoder, VerifiedFragment
-from objstore.erasure.header import BadFragment
-from objstore.erasure.layout import layout_of
-from objstore.erasure.library import ErasureUnavailable
+from objstore.core.wire.fragments import OBJECT_ETAG, OBJECT_LENGTH
 from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.storage.engine import CONTENT_LENGTH, ETAG
+from objstore.storage.erasure.decoder import Decoder, VerifiedFragment
+from objstore.storage.erasure.header import BadFragment
+from objstore.storage.erasure.layout import layout_of
+from objstore.storage.erasure.library import ErasureUnavailable
 from objstore.storage.integrity import body_problem
 from objstore.storage.salvage import SalvagedWrite
-from objstore.wire.fragments import OBJECT_ETAG, OBJECT_LENGTH
 
 _PIECE_BYTES = 1 << 20
 

@@ -16,28 +16,28 @@ from itertools import islice
 from pathlib import Path
 from urllib.parse import unquote
 
+from objstore.backend.peers.shard_lookup import ShardLookup, ShardsUnknown
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal, decode_input
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.cli.tools.replica_probe import ReplicaProbe, ReplicaProbeResponse, tool_client, where
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import load_cluster
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.core.policy import policy_directory
+from objstore.core.wire.container_info import is_sharded
+from objstore.core.wire.container_update import ROW_ETAG
+from objstore.core.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG
+from objstore.core.wire.header_values import count
+from objstore.core.wire.object_change import REPLICATION
+from objstore.core.wire.request import POLICY_INDEX, of_policy
 from objstore.http.client.errors import PeerError
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.audit.archive import ArchiveChecker
-from objstore.peers.shard_lookup import ShardLookup, ShardsUnknown
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.container_info import is_sharded
-from objstore.wire.container_update import ROW_ETAG
-from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG
-from objstore.wire.header_values import count
-from objstore.wire.object_change import REPLICATION
-from objstore.wire.request import POLICY_INDEX, of_policy
+from objstore.runtime.config.cluster import load_cluster
 
 _EXAMPLE = """\
 examples:

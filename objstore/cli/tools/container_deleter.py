@@ -1,6 +1,6 @@
 """objstore-container-deleter: queues a container's objects for background deletion by the expirers.
 
-The command adds an entry to the expirers' queue (wire/expiry_queue.py) for each object in the listing. The entry
+The command adds an entry to the expirers' queue (core/wire/expiry_queue.py) for each object in the listing. The entry
 deletes the object as of its timestamp, so an object that was written later is kept. Only the object itself is deleted.
 For a large object that is the manifest. In a versioned container, the key is left without a current object, and every
 version that has an id is kept.
@@ -14,23 +14,23 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from objstore.admin.node.assembly import internal_pipeline
+from objstore.backend.peers.queue_rows import QueueRows, direct_client
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import timestamp_argument, tool_main, tool_parser
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import Cluster, load_cluster
-from objstore.config.inifile import IniFile
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.container_update import ContainerUpdate
+from objstore.core.wire.expiry_queue import ExpiryQueue
 from objstore.http.client.peer_identity import calling_as, current_identity
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import PAGES_AT_MOST, InternalClient, ListingFailed
-from objstore.node.assembly import internal_pipeline
-from objstore.peers.queue_rows import QueueRows, direct_client
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.wire.container_update import ContainerUpdate
-from objstore.wire.expiry_queue import ExpiryQueue
+from objstore.runtime.config.cluster import Cluster, load_cluster
+from objstore.runtime.config.inifile import IniFile
 
 _EXAMPLE = """\
 example:

@@ -1,6 +1,6 @@
 """The implementation of objstore-account-info and objstore-container-info, which describe a database file.
 
-The commands read only the file and change nothing (db/maintenance/snapshot.py). If swift.conf and the ring are
+The commands read only the file and change nothing (storage/db/maintenance/snapshot.py). If swift.conf and the ring are
 available, they also check that the file is in the right place and show where its replicas belong.
 """
 
@@ -13,17 +13,17 @@ from pathlib import Path
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import Main, tool_main, tool_parser
 from objstore.cli.tools import get_nodes
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
 from objstore.core.hashing import partition_of
 from objstore.core.policy import Policies
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
-from objstore.db.container.generations import COPIED, MARKER
-from objstore.db.location import epoch_of
-from objstore.db.maintenance.snapshot import NotADatabase, Row, Snapshot, read_snapshot
+from objstore.core.wire.shard_range import ShardState
 from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
-from objstore.wire.shard_range import ShardState
+from objstore.storage.db.container.generations import COPIED, MARKER
+from objstore.storage.db.location import epoch_of
+from objstore.storage.db.maintenance.snapshot import NotADatabase, Row, Snapshot, read_snapshot
 
 DEFAULT_SWIFT_DIR = Path("/etc/swift")
 SHARDS_SHOWN = 5

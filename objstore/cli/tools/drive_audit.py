@@ -17,10 +17,10 @@ from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
 
+from objstore.backend.daemon import recon
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cli.tool import tool_main, tool_parser
-from objstore.config.drive_audit import DriveAuditSettings, load_drive_audit
-from objstore.daemon import recon
+from objstore.runtime.config.drive_audit import DriveAuditSettings, load_drive_audit
 from objstore.runtime.disk import presence
 from objstore.runtime.host import procfs
 from objstore.runtime.host.kernel_log import recent_lines

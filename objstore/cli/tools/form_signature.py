@@ -16,7 +16,7 @@ from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.signatures import DIGEST_BYTES, Signature
-from objstore.middleware.signed.form_parser import SIGNED, signed_message
+from objstore.proxy.middleware.signed.form_parser import SIGNED, signed_message
 
 _EXAMPLE = """\
 example:

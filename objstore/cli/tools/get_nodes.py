@@ -17,15 +17,15 @@ from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cli.tool import timestamp_argument, tool_main, tool_parser
 from objstore.cli.tools.replica_heads import head_replicas, result_lines
 from objstore.cluster.trust.live_traffic import LiveTraffic
-from objstore.config.cluster import load_cluster
 from objstore.core.entries import entry_id, entry_name, key_of
 from objstore.core.hashing import partition_of, suffix_of
 from objstore.core.names import quoted
+from objstore.core.wire.request import of_policy
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import ReplicaLocation, Ring
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk import presence
 from objstore.storage import inspection
-from objstore.wire.request import of_policy
 
 _EXAMPLE = """\
 examples:

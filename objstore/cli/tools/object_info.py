@@ -20,13 +20,14 @@ from pathlib import Path
 
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
-from objstore.config.cluster import load_cluster
 from objstore.core.hashing import partition_of
 from objstore.core.policy import policy_directory
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.core.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH, SCHEME, Fragment
 from objstore.object.passes.audit.archive import ArchiveChecker
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.runtime.checksum import EMPTY, crc32c, crc_text
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk import presence
 from objstore.storage.engine import CRC_HEADER
 from objstore.storage.fragments import fragment_in
@@ -34,7 +35,6 @@ from objstore.storage.inspection import packed_records_at, read_file
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import DURABLE, LiveSet, resolve
 from objstore.storage.stored_file import COPY_SUFFIX, PackedRecord, StoredFile
-from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH, SCHEME, Fragment
 
 _EXAMPLE = """\
 example:

@@ -16,29 +16,29 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.pace import Pacer
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
-from objstore.config.cluster import Cluster, load_cluster
-from objstore.config.inifile import read_ini
-from objstore.config.server import ServerSettings
-from objstore.config.settings import SettingType, boolean, decimal, number
 from objstore.core.errors import DeviceUnavailable, DomainError, LockTimeout
 from objstore.core.part_power import PowerState
 from objstore.core.policy import policy_directory
-from objstore.daemon import recon
-from objstore.daemon.pace import Pacer
+from objstore.core.wire.identity import cluster_id
 from objstore.object.passes.replicate.relink import RelinkJob
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.ring.identity.drive_label import foreign_label, read_labels
 from objstore.ring.policy_rings import policy_ring
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import Cluster, load_cluster
+from objstore.runtime.config.inifile import read_ini
+from objstore.runtime.config.server import ServerSettings
+from objstore.runtime.config.settings import SettingType, boolean, decimal, number
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process.current import CannotDropPrivileges, drop_privileges
 from objstore.storage.address import ObjectAddress, is_partition
 from objstore.storage.engine import Engine
 from objstore.storage.engines import EngineContext, engines_for
-from objstore.wire.identity import cluster_id
 
 NO_POLICY = 2
 _STATES = {"relink": "prepared", "cleanup": "increased"}

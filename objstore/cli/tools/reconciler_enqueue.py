@@ -9,21 +9,21 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
+from objstore.backend.consistency.quorum import majority
+from objstore.backend.peers.failure import NodeFailure, name_of
+from objstore.backend.peers.node_client import Reply
+from objstore.backend.peers.queue_rows import QueueRows, direct_client
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import timestamp_argument, tool_main, tool_parser
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import load_cluster
-from objstore.consistency.quorum import majority
 from objstore.container.passes.reconcile.plan import DELETE_TYPE, PUT_TYPE, entry_name, queue_container
 from objstore.core.timestamp import Timestamp
-from objstore.db.container.misplaced import QUEUE_ACCOUNT, QUEUE_POLICY
-from objstore.peers.failure import NodeFailure, name_of
-from objstore.peers.node_client import Reply
-from objstore.peers.queue_rows import QueueRows, direct_client
+from objstore.core.wire.container_update import ContainerUpdate
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.wire.container_update import ContainerUpdate
+from objstore.runtime.config.cluster import load_cluster
+from objstore.storage.db.container.misplaced import QUEUE_ACCOUNT, QUEUE_POLICY
 
 _EXAMPLE = """\
 example:

@@ -10,20 +10,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from urllib.parse import quote
 
-from objstore.config.cluster import Cluster
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.core.http.headers import title
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
 from objstore.core.policy import policy_directory
+from objstore.core.wire.object_change import REPLICATION
+from objstore.core.wire.request import OF_A_DAEMON, of_policy
 from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus, is_success
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import ReplicaLocation, Ring
-from objstore.wire.object_change import REPLICATION
-from objstore.wire.request import OF_A_DAEMON, of_policy
+from objstore.runtime.config.cluster import Cluster
 
 PAGE_ROWS = 250
 """The number of rows that fit within NodeClient's response limit even with the longest names."""

@@ -1,4 +1,4 @@
-"""One multipart upload, through the requests of s3/token_uploads.py.
+"""One multipart upload, through the requests of proxy/s3/token_uploads.py.
 
 An upload that was interrupted stays open, so that the same command can resume it, and the cluster aborts it when it is
 abandoned. An upload that can never succeed is aborted at once.

@@ -19,8 +19,8 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
-from objstore.config.cluster import RecordingSettings
 from objstore.core.errors import DomainError
+from objstore.runtime.config.cluster import RecordingSettings
 from objstore.runtime.disk import presence
 from objstore.runtime.telemetry.line_spool import LineSpool, append_whole
 lazy from objstore.cluster.agent.service import own_membership

@@ -27,7 +27,6 @@ from objstore.cluster.state.membership import NotCoordinator
 from objstore.cluster.state.ring_pack import BYTES_MAX
 from objstore.cluster.trust.signature import NotSigned, UnknownKey, is_digest_of
 from objstore.cluster.trust.token_store import TokenRefused
-from objstore.config.errors import ConfigError
 from objstore.core.errors import BadRequest, DomainError
 from objstore.core.usage import PERIODS
 from objstore.http.status import HTTPStatus
@@ -36,6 +35,7 @@ from objstore.http.wsgi.environ import RAW_TARGET, Environ, StartResponse
 from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.management import read_body, request_of, response_of
 from objstore.http.wsgi.response import JSON, TEXT
+from objstore.runtime.config.errors import ConfigError
 
 _SMALL = 4096
 _MEMBERS = 1 << 20

@@ -25,9 +25,9 @@ from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.channel import AgentPeer
-from objstore.config.inifile import DEFAULT, read_ini
 from objstore.core.errors import DomainError
 from objstore.runtime.clock import Clock
+from objstore.runtime.config.inifile import DEFAULT, read_ini
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 

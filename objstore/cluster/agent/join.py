@@ -22,6 +22,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
 
+from objstore.backend.consistency.sync_state import mark_stale
 from objstore.cluster.agent.admission import Applicant
 from objstore.cluster.agent.authority import request_certificates
 from objstore.cluster.agent.join_draft import DRAFT, STATE, JoinState, load_state, save_state, shared_and_members
@@ -44,11 +45,10 @@ from objstore.cluster.trust.channel import AgentPeer, exchange
 from objstore.cluster.trust.cluster_key import KEY_FILE, TEXT_MAX
 from objstore.cluster.trust.cluster_key import parse as parse_key
 from objstore.cluster.trust.join_token import Token
-from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import mark_stale
 from objstore.http.status import HTTPStatus, is_success
 from objstore.ring.formats.ring_file import read as read_ring
 from objstore.ring.identity.drive_label import DriveLabel, remove_labels
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free

@@ -1,4 +1,4 @@
-"""The agent's side of the comparison of protocol numbers (wire/protocol.py). trust/channel.py has the caller's."""
+"""The agent's side of the comparison of protocol numbers (core/wire/protocol.py). trust/channel.py has the caller's."""
 
 import json
 import logging
@@ -6,11 +6,11 @@ from collections.abc import Iterable
 from typing import Any
 
 from objstore.core.http.headers import environ_key
+from objstore.core.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER, refusal_of_caller
 from objstore.http.server.refusal_log import RefusalLog
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import JSON, Response
-from objstore.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER, refusal_of_caller
 
 _PROTOCOL = environ_key(PROTOCOL_HEADER)
 _log = logging.getLogger("objstore.agent")

@@ -2,7 +2,7 @@
 
 While clients use a node, it keeps raising a counter for each of a few peers, its *witnesses*. It stores the new value
 before it sends it. A witness that remembers a value which the node has not stored therefore proves that the node has
-gone back in time, and the node's drives then count as replaced (consistency/sync_state.py).
+gone back in time, and the node's drives then count as replaced (backend/consistency/sync_state.py).
 
     DIR/cache/counters/own      <CRC-32> {"series": text, "counts": {witness's ID: [previous value, value]}}
     DIR/cache/counters/<ID>     "<series> <value>", the last that the node with this ID has sent
@@ -24,6 +24,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+from objstore.backend.consistency.sync_state import SyncStateStore
 from objstore.cluster.agent.rpc import AgentRpc, peer_of
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import ParallelCaller
@@ -32,10 +33,9 @@ from objstore.cluster.local.servers import recon_directories, scan_servers
 from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.strict_json import Fields
-from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 
 TARGET = "/v1/counter"

@@ -66,11 +66,11 @@ from objstore.cluster.trust.cluster_key import parse as parse_key
 from objstore.cluster.trust.live_traffic import RECENT_S
 from objstore.cluster.trust.signature import Verifier
 from objstore.cluster.trust.token_store import TokenStore
-from objstore.config.errors import ConfigError
 from objstore.core.ellipses import NAMES_MAX
 from objstore.core.errors import DomainError
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import control
@@ -79,7 +79,7 @@ _TICKS_PER_MS = 100
 DRIVES_S = 2.0
 """How long a round, or a report of this node's state, waits for the node's drives."""
 _DRIVE_CALLS_MAX = 2
-"""Maximum number of concurrent calls to drives. The agent has a few more threads than this (node/agent.py)."""
+"""Maximum number of concurrent calls to drives. The agent has a few more threads than this (admin/node/agent.py)."""
 REVOCATION_S = 90.0
 """How long a removal waits for the new cluster key. That covers an unresponsive node and a joining one."""
 _REVOCATION_POLL_S = 1.0

@@ -12,13 +12,13 @@ from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.state.config_summary import PROBLEMS_MAX, TEXT_MAX, ConfigSummary
-from objstore.config.cluster import LIMITS_SECTION, OWN_SECTION, LimitSettings, OwnSettings
-from objstore.config.errors import ConfigError
-from objstore.config.factories import parse_use
-from objstore.config.inifile import IniFile, read_ini
-from objstore.config.report import pipeline
-from objstore.config.settings import boolean
 from objstore.core.errors import DomainError
+from objstore.runtime.config.cluster import LIMITS_SECTION, OWN_SECTION, LimitSettings, OwnSettings
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.factories import parse_use
+from objstore.runtime.config.inifile import IniFile, read_ini
+from objstore.runtime.config.report import pipeline
+from objstore.runtime.config.settings import boolean
 
 _EXPIRY = ("proxy-server", "object-server", "object-expirer", "object-updater")
 _RECLAIM = (
@@ -44,7 +44,7 @@ _ON_EVERY_NODE = {
 }
 """Every round sends all summaries to all nodes, so they leave out these settings while they have their defaults."""
 UNCONFIRMED_FILE = "config.unconfirmed"
-"""A file in DIR/run with the reason for which the node refuses clients (node/config_follower.py)."""
+"""A file in DIR/run with the reason for which the node refuses clients (admin/node/config_follower.py)."""
 
 
 def local_summary(directory: ClusterDirectory) -> ConfigSummary:

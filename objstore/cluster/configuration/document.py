@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
-from objstore.authz.console_sessions import LOGOUTS_ENTRY, LogoutList
+from objstore.cluster.configuration.console_sessions import LOGOUTS_ENTRY, LogoutList
 from objstore.cluster.strict_json import BadFields, Fields
 
 ENTRIES_MAX = 100_000

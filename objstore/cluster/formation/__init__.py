@@ -11,5 +11,5 @@
     opening      the conversion of a single-machine cluster into a first node, also for `objstore node token`
     readdressing the change of members' addresses on a stopped node, for `objstore node address`
 
-node/formation.py runs these steps before the servers start. Decision 13 in doc/decisions/ gives the reasons.
+admin/node/formation.py runs these steps before the servers start. Decision 13 in doc/decisions/ gives the reasons.
 """

@@ -19,7 +19,7 @@ from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import ClusterMember, Members, MembersError
 from objstore.cluster.trust.certificate import Certificate
 from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, new_key
-from objstore.config.cluster import load_cluster
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 
 _CLUSTER_ID_BYTES = 16

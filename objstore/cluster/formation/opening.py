@@ -18,6 +18,7 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 
+from objstore.backend.consistency.sync_state import share_records
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.local.identity import drive_paths, places_of
 from objstore.cluster.local.peer_allowlist import foreign_hosts
@@ -31,12 +32,11 @@ from objstore.cluster.state import members
 from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.strict_json import Fields
 from objstore.cluster.trust import certificate
-from objstore.config.cluster import load_cluster
-from objstore.config.inifile import DEFAULT
-from objstore.consistency.sync_state import share_records
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import load
 from objstore.ring.local import devices_of_server
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.inifile import DEFAULT
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address

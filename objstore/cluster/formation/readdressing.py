@@ -2,7 +2,7 @@
 
 No other node is needed, so every node makes the same change on its own. Drives keep their ids and partitions, and no
 data moves. Until all nodes have the change, those that disagree about an address do not use it for each other: the
-storage servers refuse their requests (wire/identity.py), and the agents exchange neither members nor rings.
+storage servers refuse their requests (core/wire/identity.py), and the agents exchange neither members nor rings.
 
 DIR/etc/addresses.json commits the change, and is removed when all files have it. It names nodes and drives by their
 ids, so every step can be repeated even if two nodes swap their addresses. No server or daemon starts while it exists.
@@ -33,10 +33,10 @@ from objstore.cluster.state.node_ids import ADDRESSES_FILE
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.config.inifile import DEFAULT
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import read as read_ring
 from objstore.ring.model import Device, Ring
+from objstore.runtime.config.inifile import DEFAULT
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, format_address

@@ -9,9 +9,9 @@ from typing import NamedTuple
 from objstore.core.disks import DriveDisks
 from objstore.core.policy import Policies
 from objstore.core.sizes import describe_size
+from objstore.core.wire.probe import DriveSpace
 from objstore.ring.model import Ring
 from objstore.runtime.net.listen import Address, format_address
-from objstore.wire.probe import DriveSpace
 
 DOWN_AFTER_S = 30.0
 """A node or a drive that is late counts as down after this time. It covers three rounds, or the spin-up of a drive."""

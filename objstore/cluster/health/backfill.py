@@ -10,13 +10,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from objstore.backend.consistency.sync_state import NONE, SyncStateStore
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.drive_state import layout_problem
 from objstore.cluster.health.known_losses import read_losses
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
-from objstore.consistency.sync_state import NONE, SyncStateStore
 from objstore.core.errors import DeviceUnavailable
 from objstore.ring.local import devices_of_server
 from objstore.ring.lookup import partitions_of

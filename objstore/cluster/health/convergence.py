@@ -23,6 +23,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from objstore.backend.consistency.sync_state import STALE_PARTITIONS
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.pass_ import UNDELIVERED
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.local.drive_contents import partitions_in
@@ -31,17 +34,14 @@ from objstore.cluster.local.servers import RECON_KEY, scan_servers
 from objstore.cluster.state import members
 from objstore.cluster.state.node_state import LayoutReport
 from objstore.cluster.state.ring_manifest import FILE_NAME, InvalidManifest, read_manifest
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
-from objstore.config.inifile import DEFAULT
-from objstore.consistency.sync_state import STALE_PARTITIONS
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
-from objstore.daemon import recon
-from objstore.daemon.pass_ import UNDELIVERED
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.inifile import DEFAULT
 from objstore.runtime.disk.fs import Fs
 
 _WORKERS_MAX = 1000

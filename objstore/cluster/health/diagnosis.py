@@ -11,12 +11,17 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from objstore.backend.consistency.quorum import (
+    fragment_read_quorum,
+    fragment_write_quorum,
+    quorum_size,
+    required_replicas,
+)
 from objstore.cluster.health.availability import COORDINATOR
 from objstore.cluster.health.rules import STATE_UNKNOWN, ClusterHealth, HealthProblem, MissingReplicas, overall_health
 from objstore.cluster.state.config_summary import OTHER_ROOT_KEYS
-from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 from objstore.core.sizes import describe_size
-from objstore.wire.protocol import UPGRADE_STEP
+from objstore.core.wire.protocol import UPGRADE_STEP
 
 OUTAGE = "OUTAGE"
 _WARNINGS = "objstore logs --cluster {directory} --level warning"

@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
+from objstore.backend.daemon.audit_record import verification_of
 from objstore.cluster.health.rules import DriveSnapshot
 from objstore.cluster.local.drive_contents import partition_count
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
-from objstore.daemon.audit_record import verification_of
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.bad_blocks import beginning_around

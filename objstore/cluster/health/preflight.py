@@ -13,19 +13,19 @@ from objstore.cluster.directory import MEMBERS_FILE
 from objstore.cluster.local.drive_data import sample_files
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import ServerFile
-from objstore.config.cluster import Cluster
-from objstore.config.server import CLIENT_FACING_ROLES
-from objstore.erasure.library import unavailable_reason
+from objstore.core.wire.identity import cluster_id
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.groups import group_of
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.ring.identity.drive_label import read_labels
 from objstore.ring.policy_rings import ring_mismatch
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.config.cluster import Cluster
+from objstore.runtime.config.server import CLIENT_FACING_ROLES
 from objstore.runtime.disk import presence
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import expendable
-from objstore.wire.identity import cluster_id
+from objstore.storage.erasure.library import unavailable_reason
 
 DRIVES_S = 3.0
 """The deadline for all drives together, and so the time by which a hung drive delays a start or a reload."""

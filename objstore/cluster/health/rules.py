@@ -16,20 +16,20 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from objstore.backend.consistency.quorum import required_replicas
+from objstore.backend.daemon.audit_record import Verification
+from objstore.backend.daemon.event_backlogs import EventBacklog
+from objstore.backend.daemon.failure_history import LastingFailures
+from objstore.backend.daemon.reconstruction_report import ReconstructionReport
+from objstore.backend.daemon.replication_lags import ReplicationLag
+from objstore.backend.daemon.sharding_reports import ShardingReport
 from objstore.cluster.health.availability import COORDINATOR, DrivePlace, ProbedDisks, ProbeFailure
 from objstore.cluster.health.wording import daemon_work, process_title, ring_content, with_short_accounts
 from objstore.cluster.state.change_steps import ChangeSteps
 from objstore.cluster.state.config_summary import UNCONFIRMED, ConfigSummary
-from objstore.consistency.quorum import required_replicas
 from objstore.core.account_names import short_account
 from objstore.core.names import quoted
 from objstore.core.policy import ErasureScheme
-from objstore.daemon.audit_record import Verification
-from objstore.daemon.event_backlogs import EventBacklog
-from objstore.daemon.failure_history import LastingFailures
-from objstore.daemon.reconstruction_report import ReconstructionReport
-from objstore.daemon.replication_lags import ReplicationLag
-from objstore.daemon.sharding_reports import ShardingReport
 from objstore.ring.model import Ring
 from objstore.runtime.host.block_devices import DriveHardware
 from objstore.runtime.net.listen import Address
@@ -56,7 +56,7 @@ HORIZON_AGE_MAX_S = 4 * 3600.0
 """Deletions stop ageing when the reclaim horizon is this old, or sooner with a low reclaim_age (storage/reclaim.py)."""
 OVERDUE_MIN_S = 60.0
 BACK_OFF_MAX_S = 600.0
-"""The longest back-off of a daemon whose pass failed completely, as in daemon/runner.py."""
+"""The longest back-off of a daemon whose pass failed completely, as in backend/daemon/runner.py."""
 AUDIT_FAILURE_SHOWN_S = 3600.0
 """An audit's pass can take days, so a lasting failure is reported for this long, and not until the next pass ends."""
 CATCH_UP_S = 3600.0
@@ -102,7 +102,7 @@ class ProcessSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class DaemonSnapshot:
-    """A daemon's report about itself (daemon/runner.py).
+    """A daemon's report about itself (backend/daemon/runner.py).
 
     started_s, elapsed_s: The start and duration of its last pass, or None before the first.
     is_current: Whether the process that wrote the report is still running.
@@ -149,7 +149,8 @@ class DriveSnapshot:
     pending: The number of async pendings, counted up to a bound. `is_bound_reached` is true if there are more.
     pending_oldest_s: The time at which the oldest async pending was written.
     is_drained: Whether the drive has no weight in any ring.
-    stale_partitions: The number of partitions of all kinds for which it is not in sync yet (consistency/sync_state.py).
+    stale_partitions: The number of partitions of all kinds for which it is not in sync yet
+    (backend/consistency/sync_state.py).
     file_system: The name of its file system or pool, which several drives may share, or None if it is unknown.
     lacks_inodes: Whether its file system has no free inodes.
     reserved: The bytes that uploads must leave free.

@@ -4,10 +4,10 @@ from collections.abc import Sequence
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import ServerFile, scan_servers
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
 from objstore.core.policy import Policy
-from objstore.wire.consistency.times import AVAILABLE, STRONG
+from objstore.core.wire.consistency.times import AVAILABLE, STRONG
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
 
 _POLICY_SECTION = "proxy-server:policy:"
 
@@ -15,7 +15,7 @@ _POLICY_SECTION = "proxy-server:policy:"
 def configured_consistency(servers: Sequence[ServerFile]) -> tuple[str, list[tuple[Policy, str]]]:
     """Returns the consistency of accounts and containers, and that of each policy's objects. Raises ConfigError.
 
-    The settings are those of the local proxy (proxy/settings.py), or of swift.conf if there is no proxy.
+    The settings are those of the local proxy (proxy/server/settings.py), or of swift.conf if there is no proxy.
     """
     server = next((each for each in servers if each.role == "proxy-server"), servers[0])
     cluster = load_cluster(server.swift_dir)

@@ -9,9 +9,9 @@ import re
 import socket
 from collections.abc import Sequence
 
-from objstore.config.inifile import IniEntry, IniFile
-from objstore.config.report import pipeline, section_of
-from objstore.config.settings import names
+from objstore.runtime.config.inifile import IniEntry, IniFile
+from objstore.runtime.config.report import pipeline, section_of
+from objstore.runtime.config.settings import names
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address, format_address
 from objstore.runtime.net.server_certificate import certificate_names

@@ -5,7 +5,7 @@ from itertools import islice
 from pathlib import Path
 
 from objstore.core.hashing import HashSecrets
-from objstore.db.maintenance.check import names_in
+from objstore.storage.db.maintenance.check import names_in
 from objstore.storage.inspection import sample_names
 
 _FILES_CHECKED = 3

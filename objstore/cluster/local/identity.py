@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from objstore.backend.consistency.sync_state import SyncStateStore
 from objstore.cluster.local.drive_data import foreign_file
 from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.local.upgrade_record import read_record
@@ -13,21 +14,20 @@ from objstore.cluster.state import members
 from objstore.cluster.state.node_ids import ADDRESSES_FILE, NodeIds
 from objstore.cluster.strict_json import BadFields
 from objstore.cluster.trust.live_traffic import LiveTraffic
-from objstore.config.cluster import Cluster, load_cluster
-from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.upgrade_steps import UpgradeStep
+from objstore.core.wire.identity import cluster_id
 from objstore.http.client.peer_identity import ClusterIdentity, calling_as
 from objstore.ring.identity import format_mark
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.drive_label import node_of_copy
 from objstore.ring.identity.places import LivePlaces
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import Cluster, load_cluster
+from objstore.runtime.config.errors import ConfigError, ConfigProblem
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.drive_guards import guarding
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.lost_attributes import stripped_file
-from objstore.wire.identity import cluster_id
 
 
 def places_of(server: ServerFile) -> LivePlaces:

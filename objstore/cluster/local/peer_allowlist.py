@@ -22,10 +22,10 @@ from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.state import members
 from objstore.cluster.state.members import MembersError
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
-from objstore.config.server import ADMIT_ALL, CLIENT_FACING_ROLES, Network
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.config.server import ADMIT_ALL, CLIENT_FACING_ROLES, Network
 from objstore.runtime.disk import presence
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address

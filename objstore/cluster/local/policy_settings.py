@@ -9,8 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from objstore.cluster.ini_editor import IniEditor
-from objstore.config.cluster import ENGINE_KEY, PACKED_MODULE, POLICY_SECTION
 from objstore.core.policy import LEGACY_NAME, ErasureScheme, Policies, Policy
+from objstore.runtime.config.cluster import ENGINE_KEY, PACKED_MODULE, POLICY_SECTION
 from objstore.runtime.disk.fs import Fs
 
 ENGINE_LINES = f"# Do not edit the next line. It keeps release 0.1 from starting.\n{ENGINE_KEY} = {PACKED_MODULE}\n"

@@ -12,14 +12,13 @@ Every step can be repeated. All except the first end with a reload.
 import json
 from dataclasses import asdict, dataclass, replace
 
+from objstore.backend.consistency.sync_state import SyncState, SyncStateStore
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.ini_editor import read_text
 from objstore.cluster.local import policy_settings
 from objstore.cluster.local.process_state import ProcessState, read_state, reload_with
 from objstore.cluster.local.servers import recon_directories, scan_servers
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.config.cluster import FILE_NAME, load_cluster
-from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.core.policy import (
     CLASS_NAME,
@@ -31,12 +30,13 @@ from objstore.core.policy import (
     Policies,
     Policy,
 )
-from objstore.erasure.library import unavailable_reason
 from objstore.ring.formats.ring_file import load
 from objstore.ring.lookup import partitions_of
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import FILE_NAME, load_cluster
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.erasure.library import unavailable_reason
 
 CHECK, INTRODUCE, OFFER, DEFAULT, CLASSES = "check", "introduce", "offer", "default", "classes"
 CLASSES_MAX = 30

@@ -7,8 +7,8 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.ini_editor import read_text
 from objstore.cluster.local.traffic_settings import replace_swift_conf
 from objstore.cluster.strict_json import Fields
-from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.core.errors import DomainError
+from objstore.runtime.config.cluster import FILE_NAME, load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import control
 

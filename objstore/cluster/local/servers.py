@@ -13,12 +13,12 @@ from pathlib import Path
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.local import console_origins, removed_nodes
-from objstore.config.errors import ConfigError, ConfigProblem, with_location
-from objstore.config.inifile import DEFAULT, IniEntry, IniFile, read_ini
-from objstore.config.report import check
-from objstore.config.server import ROLE_PORTS, ServerSettings
-from objstore.config.settings import SettingProblem
 from objstore.core.addresses import is_loopback
+from objstore.runtime.config.errors import ConfigError, ConfigProblem, with_location
+from objstore.runtime.config.inifile import DEFAULT, IniEntry, IniFile, read_ini
+from objstore.runtime.config.report import check
+from objstore.runtime.config.server import ROLE_PORTS, ServerSettings
+from objstore.runtime.config.settings import SettingProblem
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import NO_RESERVE, Reserve
 from objstore.runtime.net.server_certificate import UnusableCertificate, read_certificate

@@ -16,10 +16,10 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.cluster.trust.rsync_access import SECRETS_FILE, write_access
-from objstore.config.cluster import FILE_NAME, OWN_SECTION, TRAFFIC_KEY, load_cluster
-from objstore.config.server import ADMIT_ALL, networks
 from objstore.core.addresses import is_loopback
 from objstore.core.traffic import HostNetwork, TrafficMode
+from objstore.runtime.config.cluster import FILE_NAME, OWN_SECTION, TRAFFIC_KEY, load_cluster
+from objstore.runtime.config.server import ADMIT_ALL, networks
 from objstore.runtime.disk.fs import Fs
 
 TEXT_MAX = 1 << 16

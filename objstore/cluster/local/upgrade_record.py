@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 from objstore.cluster.local.traffic_settings import give_to_owner
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.config.cluster import FILE_NAME as SWIFT_CONF
-from objstore.config.cluster import load_cluster
+from objstore.runtime.config.cluster import FILE_NAME as SWIFT_CONF
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 
 FILE_NAME = "upgrade.json"

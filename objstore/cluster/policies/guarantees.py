@@ -7,14 +7,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from objstore.cluster.policies.layout import RingLayout, predicted_layout
-from objstore.consistency.fault_tolerance import (
+from objstore.backend.consistency.fault_tolerance import (
     FailureCounts,
     database_replicas_for,
     database_tolerance,
     object_tolerance,
     weakest,
 )
+from objstore.cluster.policies.layout import RingLayout, predicted_layout
 from objstore.core.policy import ErasureScheme
 from objstore.core.sizes import describe_size
 from objstore.ring.model import Device

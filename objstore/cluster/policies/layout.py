@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from objstore.consistency.fault_tolerance import fewest_available, slots_per_node
+from objstore.backend.consistency.fault_tolerance import fewest_available, slots_per_node
 from objstore.ring.builder.plan import TierPlan
 from objstore.ring.model import Device, Ring
 

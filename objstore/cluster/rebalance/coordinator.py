@@ -43,14 +43,14 @@ from objstore.cluster.rebalance.second_copy import SecondCopy
 from objstore.cluster.rebalance.spreading import plan_spreading
 from objstore.cluster.state.change_steps import ChangeSteps
 from objstore.cluster.state.ring_manifest import RingManifest, RingSet
-from objstore.config.cluster import FILE_NAME, load_cluster
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import load_shared
 from objstore.ring.model import Move, Ring
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.config.cluster import FILE_NAME, load_cluster
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address

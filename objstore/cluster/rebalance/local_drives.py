@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from objstore.backend.consistency.sync_state import mark_stale
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.drive_state import inspect_drive
 from objstore.cluster.local.identity import places_of
@@ -27,12 +28,11 @@ from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data, ch
 from objstore.cluster.setup.init import InitError, check_directory, check_not_minios
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.cluster.strict_json import Fields
-from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import mark_stale
 from objstore.ring.formats.ring_file import load
 from objstore.ring.identity.drive_label import DriveLabel, remove_labels
 from objstore.ring.identity.places import Places
 from objstore.ring.model import Ring
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA, is_mounted
 from objstore.runtime.disk.features import OF_NEW_PLACES, OF_PACKED_ENGINE

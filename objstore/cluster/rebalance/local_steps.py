@@ -1,8 +1,8 @@
 """The automatic steps of changes in a cluster whose nodes are all in one directory, where there are no agents.
 
 The evidence is the same as with agents (cluster/health/convergence.py), but is read directly from each node's files.
-steps.py has the rules. A process under `objstore up` (node/steps.py) applies the steps, and `objstore ring status` only
-reports them.
+steps.py has the rules. A process under `objstore up` (admin/node/steps.py) applies the steps, and `objstore ring
+status` only reports them.
 """
 
 import socket
@@ -21,9 +21,9 @@ from objstore.cluster.rebalance.steps import StepScheduler
 from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.state.ring_install import RingState
 from objstore.cluster.state.ring_manifest import read_manifest
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address
 

@@ -20,11 +20,11 @@ from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.drive_groups import drives_in_use, group_devices
 from objstore.cluster.setup.new_rings import RingPlan, first_builder
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
-from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.core.policy import LEGACY_NAME, POLICY_NAME, Policies, Policy, policy_directory
 from objstore.ring.formats.ring_file import load
 from objstore.ring.groups import group_of
 from objstore.ring.model import Device, Ring
+from objstore.runtime.config.cluster import FILE_NAME, load_cluster
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 

@@ -15,15 +15,15 @@ tolerate as much, and to any ring until it has the replica count that an operato
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from objstore.cluster.policies.layout import predicted_layout, spreading_overload
-from objstore.cluster.rebalance.device_changes import kind_of
-from objstore.consistency.fault_tolerance import (
+from objstore.backend.consistency.fault_tolerance import (
     FailureCounts,
     database_replicas_for,
     database_tolerance,
     object_tolerance,
     slots_per_node,
 )
+from objstore.cluster.policies.layout import predicted_layout, spreading_overload
+from objstore.cluster.rebalance.device_changes import kind_of
 from objstore.core.policy import ErasureScheme, Policies
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.model import Move

@@ -21,11 +21,11 @@ import logging
 from collections.abc import Iterator
 from collections.abc import Set as AbstractSet
 
+from objstore.backend.consistency.quorum import majority
 from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.state.ring_manifest import RingManifest
-from objstore.consistency.quorum import majority
 from objstore.ring.model import Ring
 from objstore.runtime.net.listen import Address, format_address
 

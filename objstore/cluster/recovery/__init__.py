@@ -8,5 +8,5 @@
     drive_places   the assignment of these drives to the names in the rings
     restore        the replacement of DIR/etc with the newest copy
 
-cli/cluster/recovery.py runs these steps before a start, and node/drive_keeper.py runs the writer.
+cli/cluster/recovery.py runs these steps before a start, and admin/node/drive_keeper.py runs the writer.
 """

@@ -29,13 +29,13 @@ from objstore.cluster.recovery.recovery_key import read_recovery_key
 from objstore.cluster.recovery.sealed_copy import CopyHeader, SealingSecret, UnusableCopy, read_copy, seal
 from objstore.cluster.state import members
 from objstore.cluster.trust.certificate import own_fingerprint
-from objstore.config.cluster import load_cluster
 from objstore.core.errors import LockTimeout
+from objstore.core.wire.identity import cluster_id
 from objstore.ring.identity.drive_label import COPY_PATH
 from objstore.runtime.concurrency.timed_calls import call_on_drives
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.secret_modes import restrict_to_owner
-from objstore.wire.identity import cluster_id
 
 _DELIBERATE = "any"
 _LOCK_S = 1.0

@@ -21,12 +21,12 @@ from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.setup.ini_defaults import set_defaults
 from objstore.cluster.setup.linked_drives import record_absence
 from objstore.cluster.state import members
-from objstore.config.cluster import load_cluster
-from objstore.config.comments import has_comment
+from objstore.core.wire.identity import cluster_id
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.comments import has_comment
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.identity import cluster_id
 
 LINKS_FILE = "drives.json"
 

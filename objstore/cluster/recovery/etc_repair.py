@@ -16,9 +16,9 @@ from objstore.cluster.etc_checksums import RECORD_FILE, DamagedFile, digest_of
 from objstore.cluster.recovery.drive_places import node_places
 from objstore.cluster.recovery.etc_files import contents_of
 from objstore.cluster.recovery.sealed_copy import SealedCopy, SealingSecret, UnusableCopy, read_copy
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.runtime.concurrency.timed_calls import call_on_drives
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs

@@ -25,9 +25,9 @@ from objstore.cluster.state.members import ClusterMember
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.core.errors import DomainError
-from objstore.db.usage_ledger import UsageLedger
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.db.usage_ledger import UsageLedger
 
 _DRAFT = ".restore"
 _PEERS_S = 5.0

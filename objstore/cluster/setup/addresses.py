@@ -6,7 +6,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, scan_servers
 from objstore.cluster.setup.ini_defaults import set_entries
 from objstore.cluster.setup.init import InitError
-from objstore.config.inifile import DEFAULT, read_ini
+from objstore.runtime.config.inifile import DEFAULT, read_ini
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, CannotListen, format_address, listen
 

@@ -12,14 +12,14 @@ from pathlib import Path
 
 from objstore.cluster.local.drive_data import sample_files
 from objstore.cluster.setup.init import InitError, check_directory
-from objstore.config.comments import has_comment
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
+from objstore.core.wire.identity import cluster_id
 from objstore.ring.identity.drive_label import COPY_PATH, DriveLabel, foreign_label, read_labels
+from objstore.runtime.config.comments import has_comment
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import is_safe_name
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.identity import cluster_id
 
 _DRIVES_MAX = 1000
 

@@ -33,7 +33,7 @@ from objstore.cluster.trust.certificate import Certificate
 from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, new_key
 from objstore.cluster.trust.join_token import Token
 from objstore.cluster.trust.token_store import TokenStore
-from objstore.config.cluster import load_cluster
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free
 

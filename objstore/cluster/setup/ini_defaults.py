@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from objstore.cluster.ini_editor import IniEditor, read_text, write_text
-from objstore.config.inifile import DEFAULT, read_ini
+from objstore.runtime.config.inifile import DEFAULT, read_ini
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 
 from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.local.policy_settings import ENGINE_LINES, erasure_lines
-from objstore.config.cluster import STEPS_KEY, steps_text
-from objstore.config.factories import DAEMON_GROUP, installed
-from objstore.config.filters import default_pipeline, filters_of
 from objstore.core.policy import ErasureScheme
 from objstore.core.upgrade_steps import ALL_STEPS
+from objstore.runtime.config.cluster import STEPS_KEY, steps_text
+from objstore.runtime.config.factories import DAEMON_GROUP, installed
+from objstore.runtime.config.filters import default_pipeline, filters_of
 
 _WIDTH = 96
 

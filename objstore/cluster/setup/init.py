@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from objstore.backend.consistency.fault_tolerance import database_replicas_for
 from objstore.cluster.directory import DEVICE, STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.policies.advice import refusal_with_advice
 from objstore.cluster.setup import drive_weights, ini_templates, new_rings, port_blocks
@@ -20,15 +21,13 @@ from objstore.cluster.setup.ini_templates import Admin
 from objstore.cluster.setup.new_rings import NewNode, RingPlan
 from objstore.cluster.setup.root_key import KEYMASTER_FILE, ON_REQUEST, new_keymaster_conf
 from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, new_key
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError, ConfigProblem, with_location
-from objstore.config.inifile import DEFAULT, read_ini
-from objstore.config.processors import usable_cores
-from objstore.config.server import ServerSettings
-from objstore.consistency.fault_tolerance import database_replicas_for
 from objstore.core.policy import ErasureScheme
-from objstore.erasure.library import unavailable_reason
 from objstore.ring.identity.drive_label import read_labels
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError, ConfigProblem, with_location
+from objstore.runtime.config.inifile import DEFAULT, read_ini
+from objstore.runtime.config.processors import usable_cores
+from objstore.runtime.config.server import ServerSettings
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.features import OF_NEW_PLACES, OF_PACKED_ENGINE, FileSystemFeature, missing_feature
@@ -36,6 +35,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.net.listen import format_address, is_free, listen
 from objstore.runtime.random_keys import random_key
+from objstore.storage.erasure.library import unavailable_reason
 
 STORAGE_IP = "127.0.0.1"
 PROXY_WORKERS = "2" if usable_cores() > 2 else "1"

@@ -13,14 +13,14 @@ from contextlib import suppress
 from itertools import count
 from pathlib import Path
 
+from objstore.backend.consistency.sync_state import distrust, forget, mark_stale
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data
 from objstore.cluster.setup.init import InitError, check_directory
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
-from objstore.consistency.sync_state import distrust, forget, mark_stale
 from objstore.core.hashing import HashSecrets
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA, is_safe_name
 from objstore.runtime.disk.fs import Fs

@@ -29,8 +29,8 @@ from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE, Certi
 from objstore.cluster.trust.cluster_key import KEY_FILE as CLUSTER_KEY_FILE
 from objstore.cluster.trust.cluster_key import TEXT_MAX, KeyFileError, parse
 from objstore.cluster.trust.token_store import FILE_NAME as TOKENS_FILE
-from objstore.config.inifile import DEFAULT, read_ini
 from objstore.core.text_files import decoded
+from objstore.runtime.config.inifile import DEFAULT, read_ini
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import is_free

@@ -5,9 +5,9 @@ import secrets
 from collections.abc import Mapping
 from pathlib import Path
 
-from objstore.config.generated_keys import HEADING
-from objstore.config.inifile import IniFile
-from objstore.config.report import pipeline
+from objstore.runtime.config.generated_keys import HEADING
+from objstore.runtime.config.inifile import IniFile
+from objstore.runtime.config.report import pipeline
 
 KEYMASTER_FILE = "keymaster.conf"
 ON_REQUEST: Mapping[str, str] = {"encrypt": "requested"}

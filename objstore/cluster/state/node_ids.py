@@ -1,4 +1,4 @@
-"""Which member has which storage server, according to the members file. Requests name it (wire/identity.py)."""
+"""Which member has which storage server, according to the members file. Requests name it (core/wire/identity.py)."""
 
 from contextlib import suppress
 from pathlib import Path

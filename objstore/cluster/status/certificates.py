@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
 
-from objstore.config.server import ServerSettings
+from objstore.runtime.config.server import ServerSettings
 from objstore.runtime.net.listen import Address
 from objstore.runtime.net.server_certificate import (
     CertificateFacts,

@@ -16,6 +16,9 @@ from heapq import nlargest
 from pathlib import Path
 from typing import Any, Literal
 
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.failure_history import LastingFailures
+from objstore.backend.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import (
     NEEDED_DOWN_AFTER_S,
@@ -56,18 +59,15 @@ from objstore.cluster.status.drive_probes import probe_drives
 from objstore.cluster.status.hardware import recorded_hardware
 from objstore.cluster.status.late_probes import late_places
 from objstore.cluster.status.policies import configured_policies, fewest_serving, unavailable_ids
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
-from objstore.daemon import recon
-from objstore.daemon.failure_history import LastingFailures
-from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.ring.formats.ring_file import RingFileError, load_shared
 from objstore.ring.local import devices_of_server
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives, call_with_timeout
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk import failed_drives, presence, wake_stamps
 from objstore.runtime.disk.devices import is_mounted
 from objstore.runtime.disk.wake_stamps import AWAKE_S

@@ -6,8 +6,8 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import HealthProblem
 from objstore.cluster.local.consistency_settings import configured_consistency
 from objstore.cluster.local.servers import scan_servers
-from objstore.config.errors import ConfigError
-from objstore.wire.consistency.times import AVAILABLE, STRONG
+from objstore.core.wire.consistency.times import AVAILABLE, STRONG
+from objstore.runtime.config.errors import ConfigError
 
 _MEANINGS = {
     STRONG: "strong: every read sees every acknowledged write",

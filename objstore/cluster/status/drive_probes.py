@@ -1,7 +1,7 @@
 """Measures which drives of the rings can be read and written from this machine, for `objstore status`.
 
-Status sends the same PROBE (wire/probe.py) with the same deadline as a proxy's readiness check. Its result therefore
-depends neither on the ring coordinator nor on the agents, which may have failed together with the drives.
+Status sends the same PROBE (core/wire/probe.py) with the same deadline as a proxy's readiness check. Its result
+therefore depends neither on the ring coordinator nor on the agents, which may have failed together with the drives.
 """
 
 import errno
@@ -17,14 +17,14 @@ from objstore.client.exchange import BoundedResponse, exchange_once, read_respon
 from objstore.cluster.fan_out import call_each
 from objstore.cluster.health.availability import DriveAccess, DrivePlace, ProbeResult
 from objstore.core.traffic import TrafficMode
+from objstore.core.wire import probe
+from objstore.core.wire.handshake import CHALLENGE, Hello, accept_challenge, new_nonce
+from objstore.core.wire.identity import REFUSED, other_protocol
+from objstore.core.wire.protocol import PROTOCOL, PROTOCOL_HEADER
 from objstore.http.client.peer_identity import ClusterIdentity
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime.net.listen import Address, format_address
-from objstore.wire import probe
-from objstore.wire.handshake import CHALLENGE, Hello, accept_challenge, new_nonce
-from objstore.wire.identity import REFUSED, other_protocol
-from objstore.wire.protocol import PROTOCOL, PROTOCOL_HEADER
 
 PROBES_MAX = 256
 """In a cluster with more drives and servers, the others are known only from the coordinator's view."""

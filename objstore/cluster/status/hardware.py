@@ -1,7 +1,7 @@
 """The mount point, model and serial number of each drive, by which an operator finds a failed one.
 
 A dead or unmounted drive no longer tells them, so the node records them while the drive is usable
-(node/drive_keeper.py). They are in hardware.recon in its recon cache:
+(admin/node/drive_keeper.py). They are in hardware.recon in its recon cache:
 
     {"<drive>": {"mount_point": "/mnt/b", "disks": [{"device": "/dev/sdb", "model": "…", "serial": "…"}]}}
 """
@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from objstore.daemon import recon
+from objstore.backend.daemon import recon
 from objstore.runtime.host.block_devices import DriveHardware, PhysicalDisk, hardware_of
 
 RECON_KIND = "hardware"

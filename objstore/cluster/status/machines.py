@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
+from objstore.backend.consistency.fault_tolerance import FailureCounts, object_tolerance, slots_depending_on_node
 from objstore.cluster.policies.layout import predicted_layout
 from objstore.cluster.rebalance.spreading import REPLICAS
-from objstore.consistency.fault_tolerance import FailureCounts, object_tolerance, slots_depending_on_node
 from objstore.core.policy import Policies, Policy
 from objstore.ring.groups import group_of
 from objstore.ring.model import Device, Ring

@@ -10,6 +10,16 @@ from collections.abc import Collection, Container, Iterable, Iterator, Mapping, 
 from dataclasses import dataclass
 from typing import Any
 
+from objstore.backend.consistency.fault_tolerance import (
+    FailureCounts,
+    database_tolerance,
+    fewest_available,
+    object_tolerance,
+    slots_depending_on_node,
+    slots_per_disk,
+    weakest,
+)
+from objstore.backend.daemon.reconstruction_report import FragmentHealth, ReconstructionReport
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, StaleReplicas
@@ -19,24 +29,14 @@ from objstore.cluster.rebalance.power_growth import power_advice
 from objstore.cluster.state.ring_manifest import InvalidManifest, read_manifest
 from objstore.cluster.status.disks import disks_by_id, shared_disk_lines
 from objstore.cluster.status.machines import machine_lines, machine_loss
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
-from objstore.consistency.fault_tolerance import (
-    FailureCounts,
-    database_tolerance,
-    fewest_available,
-    object_tolerance,
-    slots_depending_on_node,
-    slots_per_disk,
-    weakest,
-)
 from objstore.core.disks import DriveDisks
 from objstore.core.policy import Policies, Policy
-from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport
 from objstore.ring.formats.ring_file import RingFileError, load_shared
 from objstore.ring.local import devices_of_server
 from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Ring
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address
 
@@ -199,8 +199,8 @@ def policy_rows(
 def fewest_serving(name: str, ring: Ring, gone: Set[int], stale: Collection[StaleReplicas]) -> int:
     """Returns the fewest replicas that count towards the quorum of a partition, without the drives with these IDs.
 
-    Stale replicas count once all members of their partition have responded (consistency/read_quorum.py). They therefore
-    use up the tolerance, but make requests fail only together with an unavailable member.
+    Stale replicas count once all members of their partition have responded (backend/consistency/read_quorum.py). They
+    therefore use up the tolerance, but make requests fail only together with an unavailable member.
     """
     by_partition = stale_by_partition(stale, name).items()
     uncounted = {each: ids for each, ids in by_partition if not gone.isdisjoint(_member_ids(ring, each))}

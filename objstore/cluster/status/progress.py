@@ -11,10 +11,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from objstore.backend.daemon import recon
 from objstore.cluster.health.rules import DriveSnapshot, duration
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.core.sizes import describe_size
-from objstore.daemon import recon
 
 RECON_KIND = "progress"
 REBUILD, REBALANCE = "rebuild", "rebalance"

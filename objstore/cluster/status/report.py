@@ -12,6 +12,11 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.event_backlogs import EventBacklog, event_backlogs
+from objstore.backend.daemon.move_reports import MoveReport, move_reports
+from objstore.backend.daemon.replication_lags import ReplicationLag, replication_lags
+from objstore.backend.daemon.sharding_reports import ShardingReport, sharding_reports
 from objstore.cluster.configuration.agreement import config_problems, local_summary
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.etc_checksums import damaged_files
@@ -40,13 +45,8 @@ from objstore.cluster.status.policies import configured_policies, fragment_probl
 from objstore.cluster.status.progress import FillProgress, drive_progress
 from objstore.cluster.status.site import site_problems, site_summary
 from objstore.cluster.status.upgrade import upgrade_problems
-from objstore.config.errors import ConfigError
-from objstore.config.factories import DAEMON_GROUP, installed
-from objstore.daemon import recon
-from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
-from objstore.daemon.move_reports import MoveReport, move_reports
-from objstore.daemon.replication_lags import ReplicationLag, replication_lags
-from objstore.daemon.sharding_reports import ShardingReport, sharding_reports
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.factories import DAEMON_GROUP, installed
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.minio_drives import awaiting_retry
 from objstore.runtime.net.listen import local_host

@@ -6,7 +6,7 @@ from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import HealthProblem, site_problem
-from objstore.config.site import SiteFile
+from objstore.runtime.config.site import SiteFile
 
 SUMMARY_FILE = "site.json"
 _STALE_S = 600.0

@@ -7,11 +7,11 @@ to planned work, and how much redundancy is left.
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 
+from objstore.backend.consistency.fault_tolerance import fewest_available
 from objstore.cluster.health.availability import DrivePlace
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, StaleReplicas
 from objstore.cluster.health.wording import ring_content
 from objstore.cluster.status.policies import stale_by_partition, unavailable_ids
-from objstore.consistency.fault_tolerance import fewest_available
 from objstore.core.policy import Policies
 from objstore.ring.model import Ring
 

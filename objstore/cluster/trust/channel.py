@@ -2,7 +2,8 @@
 
 Nothing is sent until the peer's certificate has matched the known fingerprint. The calls use blocking sockets, so the
 agent runs them in native threads and commands call them directly. Each request has an overall deadline, and each
-response has a size limit. The response of an agent with another protocol number (wire/protocol.py) is never returned.
+response has a size limit. The response of an agent with another protocol number (core/wire/protocol.py) is never
+returned.
 """
 
 import socket
@@ -15,9 +16,9 @@ from functools import partial
 from objstore.client.errors import ChannelError
 from objstore.client.exchange import CONNECT_S, BoundedResponse, exchange_once
 from objstore.cluster.trust.certificate import client_context, is_pinned
+from objstore.core.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER, refusal_of_server
 from objstore.http.status import HTTPStatus
 from objstore.runtime.net.listen import format_address
-from objstore.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER, refusal_of_server
 
 RESPONSE_BYTES_MAX = 1 << 20
 

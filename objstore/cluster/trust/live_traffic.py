@@ -12,9 +12,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKeyStore, KeyFileError, RotationPhase
-from objstore.config.cluster import FILE_NAME, OWN_SECTION, TRAFFIC_KEY, load_cluster
-from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.core.traffic import TrafficMode, TrafficPolicy
+from objstore.runtime.config.cluster import FILE_NAME, OWN_SECTION, TRAFFIC_KEY, load_cluster
+from objstore.runtime.config.errors import ConfigError, ConfigProblem
 from objstore.runtime.disk.fs import Fs
 lazy from objstore.cluster.trust.traffic_tls import tls_context
 

@@ -22,7 +22,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 
 from objstore.core.errors import DomainError
-from objstore.wire.protocol import PROTOCOL
+from objstore.core.wire.protocol import PROTOCOL
 
 WINDOW_MS = 90_000
 _NONCES_MAX = 100_000

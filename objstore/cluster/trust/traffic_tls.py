@@ -14,9 +14,9 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.x509.oid import NameOID
 
+from objstore.core.wire.handshake import derived_secret
 from objstore.runtime.host import kernel
 from objstore.runtime.host.writes import write_all
-from objstore.wire.handshake import derived_secret
 
 _NAME = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "objstore cluster")])
 

@@ -19,12 +19,12 @@ from objstore.cluster.status.disks import shared_disk_sentences
 from objstore.cluster.status.machines import machine_lines
 from objstore.cluster.status.policies import configured_policies
 from objstore.cluster.strict_json import BadFields
-from objstore.config.errors import ConfigError
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.api.users import has_users
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus
 from objstore.http.telemetry.request_history import MINUTES
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.process import control
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 
-from objstore.config.server import ROLE_PORTS
+from objstore.runtime.config.server import ROLE_PORTS
 
 
 class CommonSetting(NamedTuple):

@@ -6,9 +6,9 @@ from typing import Any
 
 from objstore.admin import journal
 from objstore.admin.event_targets import LocalTargets
+from objstore.cluster.event_targets.addresses import TargetAddress
 from objstore.cluster.strict_json import BadFields
 from objstore.console.api.request import AdminRequest
-from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.core.events.targets import EventTarget
 
 _TEXT_MAX = 16_384

@@ -6,8 +6,8 @@ from typing import Any
 from objstore.cluster.activity.cluster_records import cluster_page
 from objstore.cluster.activity.node_records import NodeRecords
 from objstore.cluster.activity.pages import RecordQuery
-from objstore.config.cluster import load_cluster
 from objstore.console.api.request import AdminRequest
+from objstore.runtime.config.cluster import load_cluster
 
 
 def query(asked: AdminRequest) -> Mapping[str, Any]:

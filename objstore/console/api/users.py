@@ -14,11 +14,11 @@ from objstore.admin.users.iam_users import read_iam_users
 from objstore.admin.users.operations import LocalUsers, access_key_to_json, new_key
 from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, parse_name
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.config.cluster import load_cluster
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.http.status import HTTPStatus
-from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
-from objstore.middleware.auth.tempauth.access_keys import cluster_key, default_pair
+from objstore.proxy.middleware.auth.tempauth.access import RESELLER_ADMIN
+from objstore.proxy.middleware.auth.tempauth.access_keys import cluster_key, default_pair
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 
 _NAME_MAX = 512

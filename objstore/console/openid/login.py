@@ -30,8 +30,8 @@ from objstore.http.client.external import ServiceClient, ServiceError
 from objstore.http.client.service_url import parse_url
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
+from objstore.proxy.s3.iam.openid import IdTokenRefused, OpenIdVerifier, WebIdentity
 from objstore.runtime.green import monotonic
-from objstore.s3.iam.openid import IdTokenRefused, OpenIdVerifier, WebIdentity
 
 _CODE_MAX = 8192
 _VERIFIER_BYTES = 32

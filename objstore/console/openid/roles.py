@@ -13,7 +13,7 @@ from objstore.http.client.external import ServiceClient, ServiceError
 from objstore.http.server.console_channel import ConsoleChannel
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
-from objstore.s3.auth.sessions import BEARER_PREFIX
+from objstore.proxy.s3.auth.sessions import BEARER_PREFIX
 
 FORM_TYPE = "application/x-www-form-urlencoded"
 _NOT_IN_SESSION_NAME = re.compile(r"[^\w+=,.@-]", re.ASCII)

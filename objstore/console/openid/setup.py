@@ -3,20 +3,20 @@
 from pathlib import Path
 
 from objstore.cluster.local.servers import ServerFile
-from objstore.config.errors import ConfigError, with_location
-from objstore.config.inifile import IniFile
-from objstore.config.report import pipeline, section_of
-from objstore.config.settings import SettingProblem
 from objstore.console.forwarding import local_proxy
 from objstore.console.openid.login import OpenIdLogin, OpenIdRegistration
 from objstore.console.openid.roles import ConsoleRoles
 from objstore.console.settings import ConsoleSettings
 from objstore.http.client.external import ServiceClient, ServiceTrust
 from objstore.http.server.console_channel import channel_to
-from objstore.middleware.pipeline import canonical
+from objstore.proxy.middleware.pipeline import canonical
+from objstore.proxy.s3.iam.openid import OpenIdVerifier
+from objstore.proxy.s3.settings import S3Settings
 from objstore.runtime.clock import SystemClock
-from objstore.s3.iam.openid import OpenIdVerifier
-from objstore.s3.settings import S3Settings
+from objstore.runtime.config.errors import ConfigError, with_location
+from objstore.runtime.config.inifile import IniFile
+from objstore.runtime.config.report import pipeline, section_of
+from objstore.runtime.config.settings import SettingProblem
 
 _SECRET_BYTES_MAX = 4096
 

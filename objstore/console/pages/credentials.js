@@ -24,7 +24,7 @@ export function proxyTakesPasswords(info) {
 }
 
 /**
- * Returns the proof that the user knows a secret key, as authz/console_sessions.py computes it. Browsers offer their own
+ * Returns the proof that the user knows a secret key, as cluster/configuration/console_sessions.py computes it. Browsers offer their own
  * HMAC only over HTTPS and on loopback addresses.
  *
  * @param {string} secret

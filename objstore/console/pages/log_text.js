@@ -6,7 +6,7 @@ import { countText, roleText, sizeText } from "./text.js";
 /** @typedef {import("./account.js").Session} Session */
 /** @typedef {{text: string, details?: string}} ReadableLine */
 
-/** The default log_msg_template (middleware/monitoring/access_line.py). */
+/** The default log_msg_template (proxy/middleware/monitoring/access_line.py). */
 const REQUEST = /^(?<client>\S+) \S+ \S+ (?<method>[A-Z]+) (?<target>\S+) HTTP\S+ (?<status>\d{3}) \S+ (?<agent>\S+) \S+ (?<received>\d+|-) (?<sent>\d+|-) \S+ \S+ \S+ (?<seconds>[\d.]+)( \S+){5}$/;
 const PASS = /^pass ended daemon=(?<name>\S+) jobs=\d+ elapsed_s=(?<seconds>[\d.]+) complete=(?<complete>yes|no)(?<counts>( \w+=\S+)*)$/;
 const SERVER = /^(serving|stopped) role=(?<name>\S+) node=\S+( address=(?<address>\S+))?( worker=\d+)?$/;

@@ -1,5 +1,5 @@
 // Requests for S3's subresources, such as a bucket's policy or lifecycle rules, with the rights of the logged-in user.
-// The proxy runs the S3 operation itself (s3/swift_subresources.py), so validation and errors are those of the S3 API.
+// The proxy runs the S3 operation itself (proxy/s3/swift_subresources.py), so validation and errors are those of the S3 API.
 
 import { RequestError, meaningOf } from "./requests.js";
 

@@ -1,4 +1,4 @@
-// The upload of one file, either whole or as a multipart upload (s3/token_uploads.py). Parts that an earlier attempt
+// The upload of one file, either whole or as a multipart upload (proxy/s3/token_uploads.py). Parts that an earlier attempt
 // uploaded are not sent again.
 
 import { ownPieces } from "./pieces.js";

@@ -1,14 +1,14 @@
-"""FEED, with which bucket replication follows the rows of a container (wire/row_feed.py)."""
+"""FEED, with which bucket replication follows the rows of a container (core/wire/row_feed.py)."""
 
 from objstore.container.service import ContainerService
 from objstore.core.errors import Corrupt, NotFound
-from objstore.db.connection import read_transaction
-from objstore.db.container.feed import read_feed
+from objstore.core.wire.row_feed import RowQuery, RowReply
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.runtime.disk.sql import Connection
-from objstore.wire.row_feed import RowQuery, RowReply
+from objstore.storage.db.connection import read_transaction
+from objstore.storage.db.container.feed import read_feed
 
 _QUERY_BYTES_MAX = 32 << 20
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from objstore.backend.dbserver.server import latest_timestamp, newer_timestamp_headers
 from objstore.container.account_update import account_nodes, is_no_account
 from objstore.container.service import ContainerService
 from objstore.core.bucket_move import MOVE_HEADER
@@ -9,16 +10,8 @@ from objstore.core.errors import NotFound
 from objstore.core.names import BackendPath
 from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
-from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerBroker, PutResult
-from objstore.db.container.stat import closed_at
-from objstore.db.container.sync_links import may_have_link
-from objstore.dbserver.server import latest_timestamp, newer_timestamp_headers
-from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, plain
-from objstore.wire.consistency.times import LATEST
-from objstore.wire.container_change import (
+from objstore.core.wire.consistency.times import LATEST
+from objstore.core.wire.container_change import (
     CLOSED,
     CLOSED_AT,
     CLOSED_ITEM,
@@ -29,9 +22,16 @@ from objstore.wire.container_change import (
     is_final,
     keeps_timestamp,
 )
-from objstore.wire.container_info import SHARD_GENERATION
-from objstore.wire.request import POLICY_INDEX
-from objstore.wire.update_targets import listed
+from objstore.core.wire.container_info import SHARD_GENERATION
+from objstore.core.wire.request import POLICY_INDEX
+from objstore.core.wire.update_targets import listed
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.container.broker import ContainerBroker, PutResult
+from objstore.storage.db.container.stat import closed_at
+from objstore.storage.db.container.sync_links import may_have_link
 
 NO_CONTAINER = "No such container"
 

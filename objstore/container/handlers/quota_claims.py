@@ -1,10 +1,10 @@
-"""RESERVE, which begins or ends an upload's claim on a quota (wire/quota_claim.py)."""
+"""RESERVE, which begins or ends an upload's claim on a quota (core/wire/quota_claim.py)."""
 
-from objstore.consistency.quota_claims import QuotaClaims
+from objstore.backend.consistency.quota_claims import QuotaClaims
+from objstore.core.wire.quota_claim import CLAIM, CLAIM_ID, KEEP, LIFE_S, encode_seen, numbers_in
 from objstore.http.status import TOO_MANY_BACKEND_REQUESTS, HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.wire.quota_claim import CLAIM, CLAIM_ID, KEEP, LIFE_S, encode_seen, numbers_in
 
 
 def reserve(claims: QuotaClaims, request: Request) -> Response:

@@ -1,31 +1,20 @@
-"""HEAD and GET of a container: the headers of wire/container_info.py, and the listing."""
+"""HEAD and GET of a container: the headers of core/wire/container_info.py, and the listing."""
 
 import json
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
+from objstore.backend.dbserver.server import digest_headers, is_quorum_read
 from objstore.container.handlers.shards import remaining_rows, shard_ranges
 from objstore.container.service import ContainerService
 from objstore.core import listing
 from objstore.core.errors import Corrupt, InsufficientStorage, NotFound
 from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
-from objstore.db import metadata as meta
-from objstore.db.container import shards
-from objstore.db.container.broker import SHARDED, UNSHARDED, ContainerState, RowsRetired, page_of
-from objstore.db.container.listing import ListingPage
-from objstore.db.container.moved import spans_policies
-from objstore.db.container.stat import ContainerStat
-from objstore.dbserver.server import digest_headers, is_quorum_read
-from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.listing import media_type_of, selection_of
-from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, plain
-from objstore.runtime.disk.sql import Connection
-from objstore.wire import shard_range
-from objstore.wire.consistency.times import DIGEST, PAGE_DIGEST, WANTS_PAGE_DIGEST, page_digest
-from objstore.wire.container_info import (
+from objstore.core.wire import shard_range
+from objstore.core.wire.consistency.times import DIGEST, PAGE_DIGEST, WANTS_PAGE_DIGEST, page_digest
+from objstore.core.wire.container_info import (
     ENTRIES_HEADER,
     ENTRY_COUNT,
     HAD_ENTRIES,
@@ -40,7 +29,18 @@ from objstore.wire.container_info import (
     policy_usage,
     usage,
 )
-from objstore.wire.seals import SEAL
+from objstore.core.wire.seals import SEAL
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.listing import media_type_of, selection_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.runtime.disk.sql import Connection
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.container import shards
+from objstore.storage.db.container.broker import SHARDED, UNSHARDED, ContainerState, RowsRetired, page_of
+from objstore.storage.db.container.listing import ListingPage
+from objstore.storage.db.container.moved import spans_policies
+from objstore.storage.db.container.stat import ContainerStat
 
 EXACT_COUNT_MAX = 10_000
 """The most objects of a container whose listings have exact counts. Those of a HEAD are always exact."""

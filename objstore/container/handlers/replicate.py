@@ -5,13 +5,13 @@ from contextlib import suppress
 from objstore.container.service import ContainerService
 from objstore.core.errors import DomainError
 from objstore.core.names import BackendPath
-from objstore.db.container import shards
-from objstore.db.container.broker import ContainerBroker
+from objstore.core.wire.replication.replicate_database import FilePiece
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.replication.databases import receiver
-from objstore.wire.replication.replicate_database import FilePiece
+from objstore.storage.db.container import shards
+from objstore.storage.db.container.broker import ContainerBroker
 
 
 def replicate(service: ContainerService, request: Request) -> Response:

@@ -16,17 +16,17 @@ from objstore.core.listing import Selection
 from objstore.core.names import BackendPath, backend_path
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.pending.records import object_row
-from objstore.db.replication.wire_rows import object_row_of
+from objstore.core.wire import container_update
+from objstore.core.wire.container_update import Redirect
+from objstore.core.wire.name_claim import rival_prefix
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.runtime.concurrency.time_slice import yielding_json_loads, yielding_map
-from objstore.wire import container_update
-from objstore.wire.container_update import Redirect
-from objstore.wire.name_claim import rival_prefix
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.pending.records import object_row
+from objstore.storage.db.replication.wire_rows import object_row_of
 
 UPDATE_BYTES_MAX = 64 * 1024 * 1024
 """The largest body of an UPDATE."""
@@ -41,7 +41,7 @@ def delete_row(service: ContainerService, request: Request, path: BackendPath) -
 
 
 def claim(service: ContainerService, request: Request) -> Response:
-    """Stores a row unless its name is claimed (wire/name_claim.py)."""
+    """Stores a row unless its name is claimed (core/wire/name_claim.py)."""
     path = request.backend_path(5, 5)
     row = _row_of(container_update.decode("PUT", path.of_object, request.header, service.row_policy(request)))
     broker = service.broker(path)
@@ -80,7 +80,7 @@ def update(service: ContainerService, request: Request) -> Response:
 
 
 def commit_records(service: ContainerService, lane: str, records: list[ReceivedRecord]) -> None:
-    """Stores the rows of a write batch (wire/write_records.py) with one sync.
+    """Stores the rows of a write batch (core/wire/write_records.py) with one sync.
 
     It declines a malformed row, and all rows if they cannot be stored. An object server then sends them by HTTP.
     """

@@ -1,16 +1,16 @@
-"""The operations of SHARD that fence and seal a replica (wire/seals.py). They raise NotFound or BadRequest."""
+"""The operations of SHARD that fence and seal a replica (core/wire/seals.py). They raise NotFound or BadRequest."""
 
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import Timestamp
-from objstore.db.connection import read_transaction
-from objstore.db.container import current, seals
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.container.stat import read_info
+from objstore.core.wire import sharding
+from objstore.core.wire.seals import ReplicaSeal
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import JSON, Response, plain
 from objstore.runtime.disk.sql import Connection
-from objstore.wire import sharding
-from objstore.wire.seals import ReplicaSeal
+from objstore.storage.db.connection import read_transaction
+from objstore.storage.db.container import current, seals
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.container.stat import read_info
 
 
 def report(broker: ContainerBroker) -> Response:

@@ -1,4 +1,4 @@
-"""SHARD, with which the container-sharder creates, fills and retires shards (wire/sharding.py)."""
+"""SHARD, with which the container-sharder creates, fills and retires shards (core/wire/sharding.py)."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -11,17 +11,17 @@ from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.errors import BadRequest
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import MAX_TICKS, Timestamp
-from objstore.db.container import shard_files
-from objstore.db.container.broker import ContainerBroker, new_replica_id
-from objstore.db.container.survey import survey
+from objstore.core.wire import sharding
+from objstore.core.wire.replication.replicate_database import row_id, text
+from objstore.core.wire.shard_range import ShardRange, may_hold_rows, shard_range_of
+from objstore.core.wire.shard_routes import ShardRoutes
+from objstore.core.wire.sharding import CopyReceipt
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, plain
-from objstore.wire import sharding
-from objstore.wire.replication.replicate_database import row_id, text
-from objstore.wire.shard_range import ShardRange, may_hold_rows, shard_range_of
-from objstore.wire.shard_routes import ShardRoutes
-from objstore.wire.sharding import CopyReceipt
+from objstore.storage.db.container import shard_files
+from objstore.storage.db.container.broker import ContainerBroker, new_replica_id
+from objstore.storage.db.container.survey import survey
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""GET and PUT of shard ranges, and GET of the rows that have not reached a shard: wire/shard_range.py."""
+"""GET and PUT of shard ranges, and GET of the rows that have not reached a shard: core/wire/shard_range.py."""
 
 import json
 
@@ -7,15 +7,15 @@ from objstore.container.service import ContainerService
 from objstore.core.http.headers import LATER
 from objstore.core.listing import Selection
 from objstore.core.names import BackendPath
-from objstore.db.container import shards
-from objstore.db.container.broker import ContainerBroker
+from objstore.core.wire import shard_range
+from objstore.core.wire.container_info import RECORD_POLICY, RECORD_TYPE, SHARD_GENERATION
+from objstore.core.wire.request import POLICY_INDEX
+from objstore.core.wire.shard_range import ShardRange
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, plain
-from objstore.wire import shard_range
-from objstore.wire.container_info import RECORD_POLICY, RECORD_TYPE, SHARD_GENERATION
-from objstore.wire.request import POLICY_INDEX
-from objstore.wire.shard_range import ShardRange
+from objstore.storage.db.container import shards
+from objstore.storage.db.container.broker import ContainerBroker
 
 
 def shard_ranges(request: Request, broker: ContainerBroker, selection: Selection, headers: dict[str, str]) -> Response:

@@ -1,10 +1,10 @@
 """The container-auditor, which runs the shared audit pass (daemon/database_auditor.py) over container databases."""
 
-from objstore.config.settings import reads
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.database_auditor import ContainerAuditorSettings, DatabaseAuditor
-from objstore.db.container.broker import KIND
-from objstore.inventory.auditor import auditor_of
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.database_auditor import ContainerAuditorSettings, DatabaseAuditor
+from objstore.backend.inventory.auditor import auditor_of
+from objstore.runtime.config.settings import reads
+from objstore.storage.db.container.broker import KIND
 
 
 @reads(ContainerAuditorSettings)

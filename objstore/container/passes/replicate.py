@@ -12,31 +12,31 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.config.settings import reads
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.container.passes.reconcile.daemon import ContainerPolicies
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.hashing import HashSecrets
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import InvalidTimestamp
-from objstore.daemon.context import DaemonContext
-from objstore.db.container import misplaced, shards
-from objstore.db.container.broker import KIND, ContainerBroker
-from objstore.db.container.moved import move_in
-from objstore.db.container.stat import read_info, with_last_report
-from objstore.db.database import Database
-from objstore.db.location import Location
-from objstore.db.replication.outbound import LocalState
-from objstore.db.sync_points import max_row
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.databases.factory import make_replicator
 from objstore.replication.databases.replicator import DatabaseReplicator
 from objstore.replication.databases.settings import ContainerReplicatorSettings
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
+from objstore.runtime.config.settings import reads
 from objstore.runtime.disk.sql import Connection
+from objstore.storage.db.container import misplaced, shards
+from objstore.storage.db.container.broker import KIND, ContainerBroker
+from objstore.storage.db.container.moved import move_in
+from objstore.storage.db.container.stat import read_info, with_last_report
+from objstore.storage.db.database import Database
+from objstore.storage.db.location import Location
+from objstore.storage.db.replication.outbound import LocalState
+from objstore.storage.db.sync_points import max_row
 
 BATCHES_MAX = 100
 """The number of batches of misplaced rows that one pass reads from one container."""

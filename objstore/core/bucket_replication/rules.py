@@ -79,7 +79,8 @@ class ReplicationRule:
     copies_kms_objects: SseKmsEncryptedObjects. Unlike in Amazon S3, only False excludes such objects.
     since_s: Without copies_existing, the rule ignores versions before this time.
     is_site: The rule belongs to a pair of sites, and copies every change. The S3 API neither shows nor changes it.
-    author: The user whose rights limit what the rule copies (replication/buckets/authors.py). It is "" for a site, in
+    author: The user whose rights limit what the rule copies (proxy/bucket_replication/authors.py). It is "" for a site,
+    in
         a cluster without authentication, and in a rule that release 0.4 has stored.
     """
 

@@ -1,7 +1,7 @@
 """The notification rules of a bucket, which are stored in its system metadata.
 
-The S3 API validates and stores the rules (s3/operations/notifications.py). No two rules with the same target overlap,
-so a target gets an event at most once.
+The S3 API validates and stores the rules (proxy/s3/operations/notifications.py). No two rules with the same target
+overlap, so a target gets an event at most once.
 """
 
 import json

@@ -16,7 +16,7 @@ class EventTarget:
     """A target as every node knows it.
 
     kind: One of KINDS.
-    sealed: The encrypted address and credentials (container/passes/notify/addresses.py).
+    sealed: The encrypted address and credentials (cluster/event_targets/addresses.py).
     backlog_limit: The number of undelivered events at which the backlog is full.
     when_full: REFUSE fails the writes that would add an event to a full backlog. DROP discards its oldest events.
     accounts: The accounts whose buckets may use the target. If it is empty, all may.

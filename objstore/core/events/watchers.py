@@ -28,7 +28,7 @@ class EventWatcher(NamedTuple):
 
     bucket: The bucket, or "" for all buckets of the account.
     events: The names of the events that it wants.
-    inbox: The inbox of the worker that serves the client (wire/event_queue.py).
+    inbox: The inbox of the worker that serves the client (core/wire/event_queue.py).
     until_s: The end of its lease, in Unix seconds.
     """
 

@@ -1,7 +1,7 @@
 """A bucket's lifecycle rules as values, and their stored form.
 
-The S3 API validates and stores the rules (s3/operations/lifecycle.py), and the container-lifecycle daemon applies them.
-They are stored in the container's system metadata `objstore-lifecycle`, as a long value (core/long_values.py):
+The S3 API validates and stores the rules (proxy/s3/operations/lifecycle.py), and the container-lifecycle daemon applies
+them. They are stored in the container's system metadata `objstore-lifecycle`, as a long value (core/long_values.py):
 
     {"rules": [{"id": "logs", "prefix": "logs/", "days": 30}], "transition_minimum": "all_storage_classes_128K"}
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
+from objstore.core.wire.protocol import OWN_PROTOCOL
 from objstore.http.body import BodySink
 from objstore.http.client.errors import BadResponse, PeerBroken, PeerError, PeerTimedOut
 from objstore.http.client.handshake import CallerHandshake
@@ -41,7 +42,6 @@ from objstore.http.transport.tls import TlsStream
 from objstore.runtime import green
 from objstore.runtime.concurrency.watch import Watch, wait_any_readable
 from objstore.runtime.green import TimedOut, monotonic
-from objstore.wire.protocol import OWN_PROTOCOL
 
 _RECEIVE_BYTES = 65536
 _FINAL = HTTPStatus.OK

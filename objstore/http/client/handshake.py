@@ -1,4 +1,4 @@
-"""The caller's side of the handshake on a new connection to a storage server (wire/handshake.py).
+"""The caller's side of the handshake on a new connection to a storage server (core/wire/handshake.py).
 
 The handshake never makes a caller wait for one server. The first request is held back while the hello is on its way,
 and is sent when the caller, polling for the response, finds the server's proof. The handshakes with the replicas of a
@@ -8,6 +8,9 @@ request therefore overlap, and a frozen server fails at the caller's own deadlin
 import time
 
 from objstore.core.traffic import TrafficMode, TrafficPolicy
+from objstore.core.wire.handshake import CHALLENGE, Hello, accept_challenge, new_nonce, time_in
+from objstore.core.wire.identity import REFUSED, other_protocol
+from objstore.core.wire.protocol import OWN_PROTOCOL
 from objstore.http.client.errors import AuthenticationFailed
 from objstore.http.client.refusals import PeerRefusals
 from objstore.http.protocol.head import HeadError, HeadLimits, HeadScanner, ResponseHead, head_bytes, parse_response
@@ -18,9 +21,6 @@ from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime import pauses
 from objstore.runtime.green import monotonic
 from objstore.runtime.net.listen import Address, format_address
-from objstore.wire.handshake import CHALLENGE, Hello, accept_challenge, new_nonce, time_in
-from objstore.wire.identity import REFUSED, other_protocol
-from objstore.wire.protocol import OWN_PROTOCOL
 
 _HELD_BYTES_MAX = 1 << 17
 """The most bytes of a request that are held back. The sender of a larger one waits for the handshake."""

@@ -1,4 +1,4 @@
-"""The caller's side of cluster identity (wire/identity.py): a response from the wrong server never counts.
+"""The caller's side of cluster identity (core/wire/identity.py): a response from the wrong server never counts.
 
 A server checks the target header of each request itself. Releases up to 0.6 compare no protocol number, and the first
 of them ignore that header too, so the caller probes the server behind a new connection, at most once per RECHECK_S and
@@ -18,12 +18,12 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from objstore.core.hashing import HashSecrets
+from objstore.core.wire.identity import REFUSED, cluster_id, other_protocol, target_header
 from objstore.http.client.errors import PeerError, WrongServer
 from objstore.http.client.refusals import PeerRefusals
 from objstore.http.status import HTTPStatus
 from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime.net.listen import Address, format_address
-from objstore.wire.identity import REFUSED, cluster_id, other_protocol, target_header
 
 RECHECK_S = 2.0
 """How long the result of a probe applies to new connections."""

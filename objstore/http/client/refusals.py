@@ -1,7 +1,7 @@
 """The refusals that a caller has met, because it and a peer do not share the cluster key.
 
 To the code that sent the request, such a peer looks like one that is down, which is often no failure. The log and the
-count keep a refusal from going unnoticed: a daemon's pass fails if the count has risen (daemon/runner.py).
+count keep a refusal from going unnoticed: a daemon's pass fails if the count has risen (backend/daemon/runner.py).
 """
 
 import logging

@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
 
+from objstore.core.wire.consistency.times import PROTOCOL, TIMES, parse_response, request_line
 from objstore.http.client.connection import Address, PeerConnection
 from objstore.http.client.errors import BadResponse, PeerBroken
 from objstore.http.client.shared_call import SharedCall
@@ -19,7 +20,6 @@ from objstore.http.transport.stream import PeerStream
 from objstore.runtime import green
 from objstore.runtime.concurrency.watch import ManualWatch
 from objstore.runtime.green import monotonic
-from objstore.wire.consistency.times import PROTOCOL, TIMES, parse_response, request_line
 
 _UNRESPONSIVE_S = 0.1
 """A request that is abandoned sooner than this does not count against its connection."""

@@ -1,4 +1,4 @@
-"""The caller's side of write channels (wire/write_batches.py). All writes of a process share one to each server.
+"""The caller's side of write channels (core/wire/write_batches.py). All writes of a process share one to each server.
 
 A lane has one batch in flight, and records that arrive meanwhile form its next batch. RoundPacer decides when the
 waiting records leave, in one frame for each server.
@@ -10,6 +10,16 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any
 
+from objstore.core.wire.write_batches import (
+    DECLINED,
+    METHOD,
+    PROTOCOL,
+    BadFrame,
+    FrameScanner,
+    lane_item,
+    record_item,
+    request_pieces,
+)
 from objstore.http.client.connection import PeerConnection
 from objstore.http.client.errors import PeerBroken
 from objstore.http.client.round_pacer import RoundPacer
@@ -24,16 +34,6 @@ from objstore.runtime.concurrency.running_time import running_s
 from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
 from objstore.runtime.green import monotonic
 from objstore.runtime.host.thread_speed import thread_speed
-from objstore.wire.write_batches import (
-    DECLINED,
-    METHOD,
-    PROTOCOL,
-    BadFrame,
-    FrameScanner,
-    lane_item,
-    record_item,
-    request_pieces,
-)
 
 STALLED_S = 1.0
 """A lane whose batch has been in flight for this long takes no further records. Neither does a channel on which nothing

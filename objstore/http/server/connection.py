@@ -9,6 +9,7 @@ import itertools
 from typing import Protocol
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
+from objstore.core.wire.write_batches import BadFrame
 from objstore.http.protocol.head import HeadError, HeadScanner, RequestHead, head_bytes, parse_request
 from objstore.http.protocol.lines import LineError, LineResponder
 from objstore.http.protocol.proxy_line import LINE_BYTES, client_address
@@ -28,7 +29,6 @@ from objstore.http.wsgi.environ import FINISH, RAW_TARGET, REPEATED_HEADERS, TLS
 from objstore.http.wsgi.write_channel import ServedChannel
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut, monotonic
-from objstore.wire.write_batches import BadFrame
 
 _RECEIVE_BYTES = 16384
 _CHANNEL_RECEIVE_BYTES = 65536

@@ -1,11 +1,12 @@
-"""The server's side of the handshake (wire/handshake.py), and the admission of each request to a storage server.
+"""The server's side of the handshake (core/wire/handshake.py), and the admission of each request to a storage server.
 
 A connection is admitted by its proof of the cluster key, from any address. Without a proof, the traffic policy decides
 whether its address suffices. The policy is checked again before each request, so a connection does not outlive the key
 or the mode under which it was admitted. Such a connection is closed without a response, which makes a current caller
 repeat the request on a new one.
 
-In every mode, a caller with another protocol number (wire/protocol.py) is refused before its connection is admitted.
+In every mode, a caller with another protocol number (core/wire/protocol.py) is refused before its connection is
+admitted.
 """
 
 import hmac
@@ -17,15 +18,15 @@ from enum import Enum, auto
 
 from objstore.core.http.headers import environ_key
 from objstore.core.traffic import TrafficMode, TrafficPolicy
+from objstore.core.wire.handshake import HELLO, PROOF_BYTES, HandshakeAgreement, accept_hello, new_nonce, time_in
+from objstore.core.wire.identity import REFUSED, TARGET
+from objstore.core.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER, refusal_of_caller
 from objstore.http.protocol.head import RequestHead, head_bytes
 from objstore.http.server.refusal_log import RefusalLog
 from objstore.http.transport.stream import PlainStream, Stream
 from objstore.http.transport.tls import TlsStream
 from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime import pauses
-from objstore.wire.handshake import HELLO, PROOF_BYTES, HandshakeAgreement, accept_hello, new_nonce, time_in
-from objstore.wire.identity import REFUSED, TARGET
-from objstore.wire.protocol import OWN_PROTOCOL, PROTOCOL_HEADER, refusal_of_caller
 
 _HELLO = environ_key(HELLO.lower())
 _PROTOCOL = environ_key(PROTOCOL_HEADER)

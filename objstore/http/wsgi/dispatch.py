@@ -8,6 +8,10 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 
 from objstore import __version__
+from objstore.core.wire import write_batches
+from objstore.core.wire.clock import UNCONFIRMED_CLOCK
+from objstore.core.wire.consistency.times import CONSISTENCY, STRONG, TIMES
+from objstore.core.wire.protocol import PROTOCOL, PROTOCOL_HEADER
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse
 from objstore.http.wsgi.errors import error_response
@@ -17,10 +21,6 @@ from objstore.http.wsgi.write_channel import Commit, Lanes
 from objstore.runtime import confirmed_time
 from objstore.runtime.disk.change_tokens import boot_id
 from objstore.runtime.disk.errors import disk_errors
-from objstore.wire import write_batches
-from objstore.wire.clock import UNCONFIRMED_CLOCK
-from objstore.wire.consistency.times import CONSISTENCY, STRONG, TIMES
-from objstore.wire.protocol import PROTOCOL, PROTOCOL_HEADER
 
 Handler = Callable[[Request], Response]
 _IGNORE_WRITES = frozenset({"healthcheck", "recon"})
@@ -28,7 +28,7 @@ _IGNORE_WRITES = frozenset({"healthcheck", "recon"})
 
 
 def write_channel_handler(commit: Commit, logger: logging.Logger) -> Handler:
-    """Returns the handler that upgrades a connection to a write channel (wire/write_batches.py)."""
+    """Returns the handler that upgrades a connection to a write channel (core/wire/write_batches.py)."""
     lanes = Lanes(commit, logger)
 
     def upgrade(request: Request) -> Response:

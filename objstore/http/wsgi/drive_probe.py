@@ -1,4 +1,4 @@
-"""The handler of PROBE (wire/probe.py), which the account, container and object servers share.
+"""The handler of PROBE (core/wire/probe.py), which the account, container and object servers share.
 
 It writes nothing, so frequent readiness checks neither wear a drive nor keep it spinning.
 """
@@ -10,13 +10,13 @@ from pathlib import Path
 
 from objstore.core.disks import DriveDisks
 from objstore.core.errors import DeviceUnavailable, InsufficientStorage
+from objstore.core.wire.probe import READABLE, STALE, DriveSpace, Staleness, disk_headers
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices, Reserve
 from objstore.runtime.disk.disk_names import drive_disks
-from objstore.wire.probe import READABLE, STALE, DriveSpace, Staleness, disk_headers
 
 StalenessOf = Callable[[str], Staleness | None]
 _DISKS_KEPT_S = 60.0

@@ -88,7 +88,7 @@ CONDITION = "objstore.condition"
 takes effect. It may be called several times and has no side effects. It is usually absent."""
 RESOLVES_IN_DOUBT = "objstore.settles"
 """True if a filter will refuse a conditional write based on this object read. In-doubt conditional writes are then
-resolved first (proxy/consistency/in_doubt_writes.py)."""
+resolved first (proxy/server/consistency/in_doubt_writes.py)."""
 NEVER_EXPIRES = "objstore.never_expires"
 """True if X-Delete-At and X-Delete-After of this object PUT are validated but not stored. A filter keeps them."""
 META_VALUE_LENGTH = "objstore.meta_value_length"
@@ -100,19 +100,19 @@ method. The request first passes the filters that authenticate it and check its 
 SEGMENTS = "objstore.segments"
 """The KnownSegments of the manifest that this PUT stores. It is absent if the client sends the manifest."""
 KEYRING = "objstore.keyring"
-"""The Keyring that a keymaster provides to the encryption filter behind it (middleware/encryption/keyring.py)."""
+"""The Keyring that a keymaster provides to the encryption filter behind it (proxy/middleware/encryption/keyring.py)."""
 READ_KEY = "objstore.read_key"
 """The CustomerKey, or None, with which this request and its subrequests read SSE-C objects. It is usually absent."""
 WRITE_KEY = "objstore.write_key"
 """The CustomerKey of the SSE-C object or part that this request stores. It is usually absent."""
 KEEPS_ENCRYPTION = "objstore.keeps_encryption"
 """Present in a system request that copies an object exactly. A GET then returns an SSE-C body undecrypted, and a PUT
-with that response's headers stores it again (middleware/encryption/customer.py)."""
+with that response's headers stores it again (proxy/middleware/encryption/customer.py)."""
 S3_REQUEST = "objstore.s3_request"
 """The S3Request that this subrequest serves. It is absent for other APIs. If it is present, versioning follows S3's
 rules (object_layer/versions/__init__.py)."""
 ON_CONFLICT = "objstore.on_conflict"
-"""The ConflictRule of a write whose X-Timestamp the object store has chosen (object_access/store.py)."""
+"""The ConflictRule of a write whose X-Timestamp the object store has chosen (proxy/adapter/store.py)."""
 ENTRY_TERMS = "objstore.entry_terms"
 """The EntryTerms of a PUT or DELETE in a bucket whose versions are entries. It is usually absent."""
 OPERATION = "objstore.operation"
@@ -146,7 +146,7 @@ IS_S3 = "objstore.is_s3"
 IS_SCRAPE = "objstore.is_scrape"
 """Present if metrics were served. Saving a count or a log line for each scrape would keep a drive awake."""
 IS_FORM_UPLOAD = "objstore.is_form_upload"
-"""Present if this request stores the file of an S3 POST upload (s3/forms/)."""
+"""Present if this request stores the file of an S3 POST upload (proxy/s3/forms/)."""
 DELETE_MARKER = "x-backend-delete-marker"
 """A response header for S3 subrequests. It is `true` if the request found, created or removed a delete marker."""
 NOTE = "objstore.note"
@@ -172,7 +172,7 @@ class ConflictRule(Enum):
 
 
 class EntryTerms(NamedTuple):
-    """What a write to a key's entries does besides the obvious (proxy/handlers/key_writes.py).
+    """What a write to a key's entries does besides the obvious (proxy/server/handlers/key_writes.py).
 
     leaves_key_absent: A DELETE adds no marker, and no previous version becomes current.
     is_expiry: The delete marker is not replicated.

@@ -6,11 +6,11 @@ from objstore.core import errors
 from objstore.core.errors import DomainError
 from objstore.core.listing import OverLimit
 from objstore.core.timestamp import InvalidTimestamp
+from objstore.core.wire.object_read import CHANGED
+from objstore.core.wire.request import DAMAGED, DRIVE_FULL
 from objstore.http.status import CLIENT_CLOSED_REQUEST, HTTPStatus
 from objstore.http.wsgi.listing import NotAcceptable
 from objstore.http.wsgi.response import TEXT, Response, plain, response_for_error
-from objstore.wire.object_read import CHANGED
-from objstore.wire.request import DAMAGED, DRIVE_FULL
 
 _STATUS: tuple[tuple[type[Exception], int], ...] = (
     (errors.InvalidName, HTTPStatus.PRECONDITION_FAILED),

@@ -1,4 +1,4 @@
-"""The service through which filters, daemons and commands reach the queues of events (wire/event_queue.py)."""
+"""The service through which filters, daemons and commands reach the queues of events (core/wire/event_queue.py)."""
 
 from collections.abc import Sequence
 from typing import Protocol
@@ -7,9 +7,9 @@ from objstore.core.errors import DomainError
 from objstore.core.events.record import ObjectEvent
 from objstore.core.events.watchers import EventWatcher
 from objstore.core.hashing import HashSecrets
+from objstore.core.wire.container_update import ContainerUpdate
+from objstore.core.wire.event_queue import QueuedEvent, TargetRegistry
 from objstore.http.wsgi.environ import Environ
-from objstore.wire.container_update import ContainerUpdate
-from objstore.wire.event_queue import QueuedEvent, TargetRegistry
 
 EVENTS = "objstore.events"
 """The EventService. It is set before the first filter runs."""

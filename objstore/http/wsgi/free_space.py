@@ -9,8 +9,8 @@ reached some replicas. The quorum notes the cause here, and the response to the 
 from contextvars import ContextVar
 
 from objstore.core.http.headers import environ_key
+from objstore.core.wire.request import USES_RESERVE
 from objstore.http.wsgi.environ import Environ
-from objstore.wire.request import USES_RESERVE
 
 USES_RESERVE_KEY = environ_key(USES_RESERVE)
 

@@ -1,6 +1,6 @@
 """A client of an in-process pipeline, for daemons that act like a client but have no user account.
 
-The pipeline has no gatekeeper and no auth filter (node/assembly.py ensures that), so X-Timestamp and X-Backend-*
+The pipeline has no gatekeeper and no auth filter (admin/node/assembly.py ensures that), so X-Timestamp and X-Backend-*
 headers reach the proxy. Requests use the replication network. A filter inside a pipeline uses http/wsgi/subrequest.py
 instead.
 """
@@ -17,11 +17,11 @@ from objstore.core.errors import BodyTooLarge
 from objstore.core.http.headers import environ_key
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted, wsgi_of
+from objstore.core.wire.container_info import may_be_sharded
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse, call
-from objstore.wire.container_info import may_be_sharded
 
 LISTING_BYTES_MAX = 64 << 20
 PAGES_AT_MOST = 1000

@@ -1,8 +1,8 @@
 """Drops the slashes at the start of a key in a client's request, while the setting drop_leading_slash is on.
 
 A name is rewritten after its signature has been verified and before it is authorized, so policies see the stored key.
-The S3 API does that for each name that it parses (s3/minio_behaviour.py). For the Swift API the filter `copy` does it,
-because the subrequests of bulk operations and forms pass that filter too. Listings are never rewritten.
+The S3 API does that for each name that it parses (proxy/s3/minio_behaviour.py). For the Swift API the filter `copy`
+does it, because the subrequests of bulk operations and forms pass that filter too. Listings are never rewritten.
 
 A replica must keep its name, so replication and container sync refuse such a key instead.
 """

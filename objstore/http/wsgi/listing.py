@@ -8,8 +8,8 @@ from objstore.core.errors import BadRequest, DomainError
 from objstore.core.http.headers import is_true
 from objstore.core.imported_ids import ID_PARAMETER
 from objstore.core.listing import OF_VERSIONS, WRITE_TIMES, Selection, listing_type, page_limit
+from objstore.core.wire.request import ALLOW_RESERVED
 from objstore.http.wsgi.request import Request
-from objstore.wire.request import ALLOW_RESERVED
 
 
 class NotAcceptable(DomainError):

@@ -1,4 +1,4 @@
-"""The service through which daemons move a container or an object to another policy (proxy/mover/service.py)."""
+"""The service through which daemons move a container or an object to another policy (proxy/server/mover/service.py)."""
 
 from enum import Enum
 from typing import NamedTuple, Protocol

@@ -15,7 +15,7 @@ ITEMS_MAX = 100_000
 """The most items and authorization decisions that are kept for one request. An archive can have any number of files."""
 
 Reason = tuple[str, Collection[str]]
-"""An AccessReason (authz/reasons.py)."""
+"""An AccessReason (proxy/authz/reasons.py)."""
 
 
 class NotedItem(NamedTuple):

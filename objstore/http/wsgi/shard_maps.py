@@ -1,4 +1,4 @@
-"""The service through which the container-sharder reaches the registers of its maps (proxy/shards/registers.py)."""
+"""The service through which the container-sharder reaches the registers of its maps (server/shards/registers.py)."""
 
 from typing import Protocol
 

@@ -10,11 +10,11 @@ import logging
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from objstore.core.wire.write_batches import DECLINED, BadFrame, FrameScanner, Result, response_frame
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.wsgi.environ import Recorder
 from objstore.runtime import green
-from objstore.wire.write_batches import DECLINED, BadFrame, FrameScanner, Result, response_frame
 
 QUEUED_MAX = 1024
 """The number of records that may wait in one lane. Further ones are declined."""

@@ -1,5 +1,5 @@
 """Aborts a write that its proxy wants to retry with a new timestamp, so that it spreads no further
-(wire/consistency/promise.py).
+(core/wire/consistency/promise.py).
 
 A read repair may push a write from one primary to others, and then return it to a client. A server therefore notes
 which writes it has received by replication, and to which drives it has pushed its own. When a write is aborted, the
@@ -15,6 +15,7 @@ from dataclasses import dataclass
 
 from objstore.core.errors import Promised
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import WritePropagation
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
@@ -25,7 +26,6 @@ from objstore.replication.objects.ssync_sender import SsyncSource
 from objstore.runtime import green
 from objstore.storage.address import ObjectAddress
 from objstore.storage.replicas import OpenReplica
-from objstore.wire.consistency.promise import WritePropagation
 
 ABORTED_S = 5.0
 """The time allowed for the write to arrive with its new timestamp."""

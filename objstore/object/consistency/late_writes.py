@@ -1,13 +1,13 @@
 """Handles write requests that arrive late, after replication has delivered the write or a newer write has replaced it.
 
-A proxy retries a write with a new timestamp if a majority refuses it (proxy/write/timestamps.py). But a write that a
-majority has had, by any route, may have been read. With a new timestamp it would reappear after the write that replaced
-it. A server therefore remembers the writes that it has received by replication, and responds to the late request as if
-it had executed it.
+A proxy retries a write with a new timestamp if a majority refuses it (proxy/server/write/timestamps.py). But a write
+that a majority has had, by any route, may have been read. With a new timestamp it would reappear after the write that
+replaced it. A server therefore remembers the writes that it has received by replication, and responds to the late
+request as if it had executed it.
 
 In the listing, a replaced write is represented by the row of the current version. That version may not be acknowledged
 yet, and its row may not be on a majority. The server therefore sends that row for the late write too
-(proxy/consistency/row_quorum.py).
+(proxy/server/consistency/row_quorum.py).
 """
 
 from collections.abc import Mapping
@@ -17,6 +17,12 @@ from objstore.core.entries import key_of, whole_key
 from objstore.core.errors import Conflict, DomainError
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.wire import update_targets
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.consistency.times import timestamp_in
+from objstore.core.wire.fragments import OBJECT_ETAG
+from objstore.core.wire.object_read import CHANGED
+from objstore.core.wire.update_targets import AGAIN, LISTED
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.errors import refused
@@ -28,12 +34,6 @@ from objstore.object.updates.container_updates import MoreHeaders, RowUpdate, co
 from objstore.object.updates.stored_row import row_of
 from objstore.storage.address import ObjectAddress
 from objstore.storage.keys import id_in
-from objstore.wire import update_targets
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.fragments import OBJECT_ETAG
-from objstore.wire.object_read import CHANGED
-from objstore.wire.update_targets import AGAIN, LISTED
 
 _DONE = {"PUT": HTTPStatus.CREATED, "POST": HTTPStatus.ACCEPTED, "DELETE": HTTPStatus.NO_CONTENT}
 _REPLACED = frozenset({HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND})

@@ -1,16 +1,19 @@
 """The handler of backfill requests, in which a stale replica requests all data of some partitions
-(wire/consistency/backfill.py)."""
+(core/wire/consistency/backfill.py)."""
 
 from collections.abc import Sequence
 from functools import partial
 
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.object_replication import ReplicateCalls
 from objstore.core.errors import DomainError
+from objstore.core.wire.consistency import backfill
+from objstore.core.wire.part_power import stated_power
+from objstore.core.wire.replication import summaries
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
-from objstore.peers.failure import NodeFailure
-from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.objects.bulk_push import BulkPush
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.packed_digests import compare, summarise_packed
@@ -20,9 +23,6 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.packing import PackedObjects
-from objstore.wire.consistency import backfill
-from objstore.wire.part_power import stated_power
-from objstore.wire.replication import summaries
 
 
 class BackfillHandler:

@@ -1,4 +1,4 @@
-"""The BATCH handler, which runs several ordinary requests from one HTTP request (wire/batch.py).
+"""The BATCH handler, which runs several ordinary requests from one HTTP request (core/wire/batch.py).
 
 Most of the cost of a HEAD or a DELETE is the HTTP request around it. The items run concurrently, because DELETEs wait
 for the drive, which syncs several files as fast as one.
@@ -8,6 +8,7 @@ from collections.abc import Callable
 from urllib.parse import unquote_to_bytes
 
 from objstore.core.http.headers import environ_key
+from objstore.core.wire.batch import REQUEST_BYTES, BatchItem, BatchItemResponse, encode_response, parse_request
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
 from objstore.http.wsgi.request import Request
@@ -15,7 +16,6 @@ from objstore.http.wsgi.response import JSON, Response
 from objstore.http.wsgi.subrequest import BytesInput
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.concurrency.time_slice import TimeSlice
-from objstore.wire.batch import REQUEST_BYTES, BatchItem, BatchItemResponse, encode_response, parse_request
 
 _NOT_SHARED = ("CONTENT_LENGTH", "CONTENT_TYPE", "HTTP_TRANSFER_ENCODING", "HTTP_EXPECT")
 AT_ONCE = 32

@@ -1,5 +1,5 @@
 """The COLLECT handler, which returns several small objects of one drive, for the segments of large objects
-(wire/collect.py).
+(core/wire/collect.py).
 
 An object with any problem is reported as absent, and the proxy's subsequent GET finds the cause. A small response is
 verified in full before it starts. In a larger one, each object is verified just before it is sent. A corrupt object is
@@ -12,6 +12,16 @@ from functools import partial
 
 from objstore.core.errors import DomainError
 from objstore.core.names import backend_path, wsgi_of
+from objstore.core.wire.collect import (
+    HELD_BYTES,
+    HERE,
+    REQUEST_BYTES,
+    CollectItem,
+    encode_presence,
+    is_plain,
+    parse_request,
+    total_bytes,
+)
 from objstore.http.body import BodySink
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
@@ -22,16 +32,6 @@ from objstore.object.response_body import StoredResponseBody
 from objstore.object.verification import BodyVerification, intact_block
 from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.storage.engine import CRC_HEADER, StoredObject
-from objstore.wire.collect import (
-    HELD_BYTES,
-    HERE,
-    REQUEST_BYTES,
-    CollectItem,
-    encode_presence,
-    is_plain,
-    parse_request,
-    total_bytes,
-)
 
 Found = Sequence[StoredObject | None]
 

@@ -1,4 +1,4 @@
-"""COMMIT, ABORT and DISCARD, which settle a prepared version of an erasure-coded object (wire/fragments.py).
+"""COMMIT, ABORT and DISCARD, which settle a prepared version of an erasure-coded object (core/wire/fragments.py).
 
 The rows of a version are sent only after its commit, because a version that is merely prepared may never become the
 object.
@@ -10,6 +10,8 @@ from objstore.core.errors import BadRequest, Damaged
 from objstore.core.http.headers import is_true
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import ABORT, COMMIT, FORCED, KEEP_ROW, WRITE_ID, CommitResult, commit_token
+from objstore.core.wire.update_targets import AGAIN
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -26,8 +28,6 @@ from objstore.object.updates.stored_row import row_of
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent
 from objstore.storage.fragments import files_of, is_committed
-from objstore.wire.fragments import ABORT, COMMIT, FORCED, KEEP_ROW, WRITE_ID, CommitResult, commit_token
-from objstore.wire.update_targets import AGAIN
 
 _REASONS = {
     CommitResult.MISSING: "The drive has no fragment with this timestamp",

@@ -8,6 +8,19 @@ from objstore.core.errors import Conflict, Damaged, KeyPromised
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.container_update import ContainerUpdate
+from objstore.core.wire.entries import KEY_PROMISE, KEYED
+from objstore.core.wire.object_change import (
+    OF_LATER_CONTAINER,
+    TYPE,
+    if_delete_at,
+    is_from_deleted_container,
+    is_replicated,
+    replacement_headers,
+)
+from objstore.core.wire.object_lock import UNCHECKED, is_unchecked
+from objstore.core.wire.object_read import CHANGED, OPEN_EXPIRED
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
@@ -25,19 +38,6 @@ from objstore.object.updates.container_updates import (
 )
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.container_update import ContainerUpdate
-from objstore.wire.entries import KEY_PROMISE, KEYED
-from objstore.wire.object_change import (
-    OF_LATER_CONTAINER,
-    TYPE,
-    if_delete_at,
-    is_from_deleted_container,
-    is_replicated,
-    replacement_headers,
-)
-from objstore.wire.object_lock import UNCHECKED, is_unchecked
-from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 
 
 class DeleteHandler:
@@ -68,7 +68,7 @@ class DeleteHandler:
         if refusal is not None:
             if isinstance(stored, Absent) and stored.timestamp == timestamp:
                 # This is a repeat of the same DELETE, for container servers that the first did not name
-                # (proxy/write/target_takeover.py).
+                # (proxy/server/write/target_takeover.py).
                 refusal.headers |= self._report(
                     request, path, address, timestamp, container_replicas(request, path), is_again=True
                 )

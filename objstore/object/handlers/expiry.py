@@ -9,11 +9,11 @@ queue the same removal three times.
 from objstore.core.errors import BadRequest
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.object_change import cleans_queue, is_replicated
+from objstore.core.wire.update_targets import QUEUE_CONTAINER
 from objstore.http.wsgi.request import Request
 from objstore.object.updates.container_updates import RowUpdate, cause_of, queue_replicas
 from objstore.storage.address import ObjectAddress
-from objstore.wire.object_change import cleans_queue, is_replicated
-from objstore.wire.update_targets import QUEUE_CONTAINER
 lazy from objstore.object.context import ObjectContext
 
 

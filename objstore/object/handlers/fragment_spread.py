@@ -8,18 +8,18 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from functools import partial
 
+from objstore.backend.peers.fragment_calls import FragmentCalls
 from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.replication.ssync import Purpose
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.context import ObjectContext
-from objstore.peers.fragment_calls import FragmentCalls
 from objstore.replication.fragments.local import holding_of
 from objstore.replication.fragments.plan import index_of
 from objstore.replication.fragments.push import Delivery, FragmentPush
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSender
 from objstore.storage.address import ObjectAddress
-from objstore.wire.replication.ssync import Purpose
 
 
 @dataclass(frozen=True, slots=True)

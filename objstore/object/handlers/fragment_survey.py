@@ -4,16 +4,16 @@ from collections.abc import Mapping
 
 from objstore.core.errors import BadRequest
 from objstore.core.part_power import partition_at
+from objstore.core.wire.consistency.times import TO, devices_in
+from objstore.core.wire.header_values import Header
+from objstore.core.wire.part_power import stated_power
+from objstore.core.wire.replication import fragments
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
 from objstore.replication.fragments.local import LocalFragments
 from objstore.storage.address import is_partition
-from objstore.wire.consistency.times import TO, devices_in
-from objstore.wire.header_values import Header
-from objstore.wire.part_power import stated_power
-from objstore.wire.replication import fragments
 
 _SUFFIXES_MAX = 4096
 

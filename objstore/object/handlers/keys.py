@@ -1,14 +1,14 @@
-"""The response with a page of the entries of a key (wire/entries.py)."""
+"""The response with a page of the entries of a key (core/wire/entries.py)."""
 
 from functools import partial
 from http import HTTPStatus
 
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.core.wire.entries import ENTRIES_BELOW
 from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
 from objstore.storage.address import ObjectAddress
-from objstore.wire.entries import ENTRIES_BELOW
 
 
 def page_response(context: ObjectContext, whole_key: ObjectAddress, below: str) -> Response:

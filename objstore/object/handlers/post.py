@@ -13,6 +13,12 @@ from objstore.core.errors import BadRequest, Conflict, Damaged
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.version_names import is_deleted
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.container_update import ContainerUpdate, listing_values
+from objstore.core.wire.header_values import Header
+from objstore.core.wire.object_change import TYPE, is_replaced_since_read, is_replicated
+from objstore.core.wire.object_lock import UNCHECKED, is_unchecked
+from objstore.core.wire.object_read import WRITTEN, not_found_headers, opens_expired
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
@@ -31,12 +37,6 @@ from objstore.object.updates.container_updates import (
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, Absent, StoredObject
 from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT, carried_attributes
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.container_update import ContainerUpdate, listing_values
-from objstore.wire.header_values import Header
-from objstore.wire.object_change import TYPE, is_replaced_since_read, is_replicated
-from objstore.wire.object_lock import UNCHECKED, is_unchecked
-from objstore.wire.object_read import WRITTEN, not_found_headers, opens_expired
 
 _SYSMETA = "x-object-sysmeta-"
 

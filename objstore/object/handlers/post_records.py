@@ -8,6 +8,11 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from objstore.core.errors import DomainError
+from objstore.core.wire.consistency.times import STALE_HEADERS
+from objstore.core.wire.object_change import is_replaced_since_read
+from objstore.core.wire.object_lock import is_unchecked
+from objstore.core.wire.write_batches import DECLINED
+from objstore.core.wire.write_records import PostRecord, row_header
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.consistency.late_writes import LateWrites
@@ -17,11 +22,6 @@ from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.disk.device_threads import SHORT_THREADS
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, Batch
-from objstore.wire.consistency.times import STALE_HEADERS
-from objstore.wire.object_change import is_replaced_since_read
-from objstore.wire.object_lock import is_unchecked
-from objstore.wire.write_batches import DECLINED
-from objstore.wire.write_records import PostRecord, row_header
 
 _Post = tuple[ReceivedRecord, PostRecord, ObjectAddress]
 

@@ -4,6 +4,15 @@ from collections.abc import Callable
 
 from objstore.core.errors import Promised
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import (
+    WriteOrder,
+    is_abort,
+    observed_timestamps,
+    unresolved_headers,
+)
+from objstore.core.wire.consistency.times import PRIMARIES, TO, devices_in
+from objstore.core.wire.entries import KEY_HEAD, PREPARED_ENTRIES, KeyHead
+from objstore.core.wire.header_values import Header
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
@@ -16,15 +25,6 @@ from objstore.storage.engine import PromiseStore
 from objstore.storage.keys import names_whole_key
 from objstore.storage.promises import HELD_S, refuse_newer
 from objstore.storage.resolve import versions_of
-from objstore.wire.consistency.promise import (
-    WriteOrder,
-    is_abort,
-    observed_timestamps,
-    unresolved_headers,
-)
-from objstore.wire.consistency.times import PRIMARIES, TO, devices_in
-from objstore.wire.entries import KEY_HEAD, PREPARED_ENTRIES, KeyHead
-from objstore.wire.header_values import Header
 
 _POLL_S = 0.05
 

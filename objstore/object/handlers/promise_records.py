@@ -5,23 +5,23 @@ The server responds to a refusal instead of declining the record, because compet
 
 from contextlib import suppress
 
+from objstore.backend.peers.local.objects import object_headers
 from objstore.core.entries import BODY_OF
 from objstore.core.errors import Conflict, DomainError
+from objstore.core.wire.consistency.promise import unresolved_headers
+from objstore.core.wire.consistency.promised_read import READS, STATE, is_promisable
+from objstore.core.wire.entries import KEY_HEAD
+from objstore.core.wire.fragments import OBJECT_ETAG, is_fragment_header
+from objstore.core.wire.object_read import CHANGED, VERSIONS, WRITTEN, not_found_headers
+from objstore.core.wire.write_batches import to_json
+from objstore.core.wire.write_records import PromiseRecord
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.promise import apply_promise
-from objstore.peers.local.objects import object_headers
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, ETAG, Absent, Batch, StoredObject
 from objstore.storage.keys import names_whole_key
-from objstore.wire.consistency.promise import unresolved_headers
-from objstore.wire.consistency.promised_read import READS, STATE, is_promisable
-from objstore.wire.entries import KEY_HEAD
-from objstore.wire.fragments import OBJECT_ETAG, is_fragment_header
-from objstore.wire.object_read import CHANGED, VERSIONS, WRITTEN, not_found_headers
-from objstore.wire.write_batches import to_json
-from objstore.wire.write_records import PromiseRecord
 
 ReceivedPromise = tuple[ReceivedRecord, PromiseRecord, ObjectAddress]
 _Result = tuple[int, dict[str, str]]

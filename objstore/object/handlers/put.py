@@ -16,6 +16,13 @@ from objstore.core.entries import entry_id
 from objstore.core.errors import Conflict
 from objstore.core.http.headers import LATER
 from objstore.core.info import ADMITTED
+from objstore.core.wire.container_update import ContainerUpdate, listing_values
+from objstore.core.wire.entries import KEYED
+from objstore.core.wire.object_change import OF_LATER_CONTAINER, is_from_deleted_container, replacement_headers
+from objstore.core.wire.object_lock import UNCHECKED, is_unchecked
+from objstore.core.wire.object_put import SAME_WRITE
+from objstore.core.wire.update_targets import listed
+from objstore.core.wire.write_identity import is_same_write
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
@@ -40,13 +47,6 @@ from objstore.object.updates.container_updates import (
     container_replicas,
 )
 from objstore.storage.engine import ETAG, Absent, StoredObject
-from objstore.wire.container_update import ContainerUpdate, listing_values
-from objstore.wire.entries import KEYED
-from objstore.wire.object_change import OF_LATER_CONTAINER, is_from_deleted_container, replacement_headers
-from objstore.wire.object_lock import UNCHECKED, is_unchecked
-from objstore.wire.object_put import SAME_WRITE
-from objstore.wire.update_targets import listed
-from objstore.wire.write_identity import is_same_write
 
 
 class _Replaced(NamedTuple):
@@ -133,7 +133,7 @@ class PutHandler:
         """Resends the rows of an object that this same PUT has already stored.
 
         They go to servers that the first request did not name, or did not reach before it failed
-        (proxy/write/target_takeover.py).
+        (proxy/server/write/target_takeover.py).
         """
         upload = upload._replace(delete_at_s=stored.delete_at_s)
         replicas = container_replicas(request, upload.path)

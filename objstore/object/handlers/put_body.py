@@ -1,7 +1,7 @@
 """The parts of a PUT that replicas and fragments share: its parameters, and the reception of its body.
 
-The server computes the body's MD5, unless the request states a CRC32C (wire/object_put.py). It then verifies only that,
-and trusts the ETag. A fragment archive with a CRC32C needs no ETag.
+The server computes the body's MD5, unless the request states a CRC32C (core/wire/object_put.py). It then verifies only
+that, and trusts the ETag. A fragment archive with a CRC32C needs no ETag.
 """
 
 from functools import partial
@@ -12,6 +12,15 @@ from objstore.core.http.conditional import entity_tags
 from objstore.core.http.headers import environ_key
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.container_update import SENT_OVERRIDE
+from objstore.core.wire.fragments import OBJECT_ETAG, Fragment
+from objstore.core.wire.object_change import is_replicated
+from objstore.core.wire.object_put import (
+    CRC_FOOTER,
+)
+from objstore.core.wire.request import USES_RESERVE
+from objstore.core.wire.staging import STAGED, StagedBody
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -22,15 +31,6 @@ from objstore.runtime.checksum import parse_crc
 from objstore.storage.address import ObjectAddress, with_reserve
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, StoredObject, Writer
 from objstore.storage.resolve import LiveSet
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.container_update import SENT_OVERRIDE
-from objstore.wire.fragments import OBJECT_ETAG, Fragment
-from objstore.wire.object_change import is_replicated
-from objstore.wire.object_put import (
-    CRC_FOOTER,
-)
-from objstore.wire.request import USES_RESERVE
-from objstore.wire.staging import STAGED, StagedBody
 
 WRONG_CRC = "The body does not match the CRC32C of the request"
 

@@ -1,4 +1,4 @@
-"""The PUT of a fragment, on an erasure-coded policy (wire/fragments.py).
+"""The PUT of a fragment, on an erasure-coded policy (core/wire/fragments.py).
 
 A proxy only prepares the fragment, and commits it with another request (commit.py). Replication stores it in its final
 state. Rows are sent only for a committed version. See doc/formats/fragments.md.
@@ -9,6 +9,22 @@ from collections.abc import Mapping
 from objstore.core.errors import Conflict
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import (
+    FRAGMENT_INDEX,
+    Fragment,
+    FragmentVersions,
+    is_prepare_only,
+    parse_index,
+)
+from objstore.core.wire.object_change import (
+    OF_LATER_CONTAINER,
+    is_from_deleted_container,
+    is_replicated,
+    replacement_headers,
+)
+from objstore.core.wire.object_lock import UNCHECKED, is_unchecked
+from objstore.core.wire.update_targets import AGAIN
+from objstore.core.wire.write_identity import is_same_write
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
@@ -25,22 +41,6 @@ from objstore.object.handlers.put_body import (
 )
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import ETAG, Absent, StoredObject
-from objstore.wire.fragments import (
-    FRAGMENT_INDEX,
-    Fragment,
-    FragmentVersions,
-    is_prepare_only,
-    parse_index,
-)
-from objstore.wire.object_change import (
-    OF_LATER_CONTAINER,
-    is_from_deleted_container,
-    is_replicated,
-    replacement_headers,
-)
-from objstore.wire.object_lock import UNCHECKED, is_unchecked
-from objstore.wire.update_targets import AGAIN
-from objstore.wire.write_identity import is_same_write
 
 
 class FragmentPut:

@@ -7,11 +7,17 @@ import hashlib
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
+from objstore.backend.peers.local.archive_slice import read_slice
+from objstore.backend.peers.local.objects import object_headers
 from objstore.core.errors import Corrupt, Damaged, InsufficientStorage
 from objstore.core.http import ranges
 from objstore.core.http.conditional import Conditions, PreconditionResult, range_applies
 from objstore.core.http.headers import environ_key
 from objstore.core.http.ranges import ByteSpan
+from objstore.core.wire.entries import ENTRIES_BELOW, KEY_HEAD
+from objstore.core.wire.fragments import OBJECT_RANGE, VERIFIES_SEALS, preferences_in
+from objstore.core.wire.object_change import REPLICATION
+from objstore.core.wire.object_read import VERIFIED, compared_etag, ignores_range, not_found_headers, opens_expired
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import damaged
 from objstore.http.wsgi.request import Request
@@ -21,18 +27,12 @@ from objstore.object.handlers.keys import page_response
 from objstore.object.handlers.times import times_headers
 from objstore.object.response_body import TINY_BYTES, StoredResponseBody
 from objstore.object.verification import BodyVerification, intact_block
-from objstore.peers.local.archive_slice import read_slice
-from objstore.peers.local.objects import object_headers
 from objstore.runtime.disk.errors import is_read_error
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, Absent, StoredObject
 from objstore.storage.keys import names_whole_key
 from objstore.storage.losses import UNREADABLE
 from objstore.storage.resolve import LiveSet
-from objstore.wire.entries import ENTRIES_BELOW, KEY_HEAD
-from objstore.wire.fragments import OBJECT_RANGE, VERIFIES_SEALS, preferences_in
-from objstore.wire.object_change import REPLICATION
-from objstore.wire.object_read import VERIFIED, compared_etag, ignores_range, not_found_headers, opens_expired
 
 _OF_REPLICATION = environ_key(REPLICATION)
 _KEY_ATTEMPTS = 3

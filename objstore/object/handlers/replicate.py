@@ -1,14 +1,18 @@
 """The REPLICATE handler of the object server.
 
-It serves suffix hashes (wire/replication/replicate_objects.py), change tokens (wire/replication/change_tokens.py),
-partition summaries (wire/replication/summaries.py), backfill (wire/consistency/backfill.py), the survey of
-fragments (wire/replication/fragments.py) and damage markers (wire/replication/losses.py).
+It serves suffix hashes (core/wire/replication/replicate_objects.py), change tokens
+(core/wire/replication/change_tokens.py), partition summaries (core/wire/replication/summaries.py), backfill
+(core/wire/consistency/backfill.py), the survey of fragments (core/wire/replication/fragments.py) and damage markers
+(core/wire/replication/losses.py).
 """
 
 from collections.abc import Callable, Sequence
 from functools import partial
 
 from objstore.core.errors import PowerMismatch
+from objstore.core.wire.consistency import backfill
+from objstore.core.wire.part_power import stated_power
+from objstore.core.wire.replication import change_tokens, losses, replicate_objects, summaries
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
@@ -21,9 +25,6 @@ from objstore.replication.objects.digest_exchange import summarise
 from objstore.replication.objects.packed_digests import summarise_packed
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import is_partition
-from objstore.wire.consistency import backfill
-from objstore.wire.part_power import stated_power
-from objstore.wire.replication import change_tokens, losses, replicate_objects, summaries
 
 
 class ReplicateHandler:

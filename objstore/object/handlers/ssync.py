@@ -22,6 +22,9 @@ from objstore.core.errors import (
     Promised,
 )
 from objstore.core.http.headers import is_true
+from objstore.core.wire.fragments import SSYNC_INDEX, parse_index
+from objstore.core.wire.replication import records, ssync
+from objstore.core.wire.replication.ssync import BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
 from objstore.http.body import RequestBody
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
@@ -37,9 +40,6 @@ from objstore.storage.address import ObjectAddress, is_partition
 from objstore.storage.drive import ReplicationSlots
 from objstore.storage.engine import StoredPartition
 from objstore.storage.resolve import NOTHING, LiveSet
-from objstore.wire.fragments import SSYNC_INDEX, parse_index
-from objstore.wire.replication import records, ssync
-from objstore.wire.replication.ssync import BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
 
 OFFERS_PER_BATCH = 500
 """The number of objects that are looked up in one call to a native thread."""

@@ -1,16 +1,16 @@
-"""Decides which parts of the objects that an SSYNC session offers this drive needs (wire/replication/ssync.py).
+"""Decides which parts of the objects that an SSYNC session offers this drive needs (core/wire/replication/ssync.py).
 
 The functions here may block, so they must run in a native thread of the drive.
 """
 
 from collections.abc import Sequence
 
+from objstore.core.wire.replication.ssync import Offer, WantedParts
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine
 from objstore.storage.fragments import files_of, is_committed
 from objstore.storage.replicas import ObjectTimestamps, times_of
 from objstore.storage.resolve import LiveSet
-from objstore.wire.replication.ssync import Offer, WantedParts
 
 
 def needed_parts(offer: Offer, live: LiveSet) -> WantedParts | None:

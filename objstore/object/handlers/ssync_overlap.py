@@ -9,9 +9,9 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Self
 
+from objstore.core.wire.replication.ssync import Subrequest
 from objstore.object.handlers.ssync_requests import DetachableBody, LimitedBody
 from objstore.runtime import green
-from objstore.wire.replication.ssync import Subrequest
 
 WRITES_MAX = 4
 """The subrequests that are under way in one session. Each needs a thread of the drive."""

@@ -1,4 +1,4 @@
-"""Stores the frames of an SSYNC session (wire/replication/records.py), each with one sync.
+"""Stores the frames of an SSYNC session (core/wire/replication/records.py), each with one sync.
 
 A record has the effect of the subrequest that it stands for, without a request of its own. Records come from a peer,
 and may be wrong or malicious, so each one is verified, and an invalid one costs the others nothing.
@@ -12,6 +12,8 @@ from objstore.core.errors import BadRequest, Conflict, Corrupt, DeviceUnavailabl
 from objstore.core.names import backend_path, wsgi_of
 from objstore.core.timestamp import TICKS_PER_SECOND, InvalidTimestamp, Timestamp
 from objstore.core.version_names import may_commit_version
+from objstore.core.wire.fragments import HAS_MARKER, OBJECT_ETAG, CommitResult, Fragment, is_prepare_only
+from objstore.core.wire.replication.records import ReplicatedRecord, parse_frame
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.consistency.late_writes import LateWrites
 from objstore.object.context import ObjectContext
@@ -27,8 +29,6 @@ from objstore.storage.engine import (
     Batch,
     StoredObject,
 )
-from objstore.wire.fragments import HAS_MARKER, OBJECT_ETAG, CommitResult, Fragment, is_prepare_only
-from objstore.wire.replication.records import ReplicatedRecord, parse_frame
 
 IN_FLIGHT_S = 300.0
 """The age up to which a proxy may still be sending a small write. Older writes get no notes (object/consistency)."""

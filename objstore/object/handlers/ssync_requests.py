@@ -10,12 +10,12 @@ from collections.abc import Callable
 
 from objstore.core.errors import BadRequest, ClientDisconnected
 from objstore.core.http.headers import environ_key
+from objstore.core.wire.fragments import NO_COMMIT
+from objstore.core.wire.object_change import REPLICATED_HEADERS, REPLICATION
+from objstore.core.wire.replication.ssync import Subrequest
+from objstore.core.wire.request import POLICY_INDEX
 from objstore.http.body import RequestBody
 from objstore.http.wsgi.request import Request
-from objstore.wire.fragments import NO_COMMIT
-from objstore.wire.object_change import REPLICATED_HEADERS, REPLICATION
-from objstore.wire.replication.ssync import Subrequest
-from objstore.wire.request import POLICY_INDEX
 
 DISCARD_BYTES = 1 << 18
 

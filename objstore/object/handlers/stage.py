@@ -1,6 +1,10 @@
-"""The STAGE handler, which keeps a body on a drive for as long as its request lasts (wire/staging.py)."""
+"""The STAGE handler, which keeps a body on a drive for as long as its request lasts (core/wire/staging.py)."""
 
 from objstore.core.errors import BadRequest
+from objstore.core.wire.object_put import CRC_FOOTER, FooterChecksumMismatch, FramedBody, framing_of
+from objstore.core.wire.request import USES_RESERVE
+from objstore.core.wire.shared_upload import SHARED_MEMORY
+from objstore.core.wire.staging import METHOD, TOKEN
 from objstore.http.server.input import RequestInput
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
@@ -11,10 +15,6 @@ from objstore.object.shared_upload import MEMORY_FILES, is_worth_sharing, offere
 from objstore.object.upload import UploadReceiver
 from objstore.runtime.checksum import parse_crc
 from objstore.storage.address import DeletionAddress
-from objstore.wire.object_put import CRC_FOOTER, FooterChecksumMismatch, FramedBody, framing_of
-from objstore.wire.request import USES_RESERVE
-from objstore.wire.shared_upload import SHARED_MEMORY
-from objstore.wire.staging import METHOD, TOKEN
 
 
 class StageHandler:

@@ -1,4 +1,4 @@
-"""The records with which a proxy on this machine stages a body from its memory (wire/staging.py).
+"""The records with which a proxy on this machine stages a body from its memory (core/wire/staging.py).
 
 A body stays on its drive until the proxy confirms the record, or until its channel closes.
 """
@@ -8,6 +8,8 @@ from functools import partial
 
 from objstore.core.errors import DomainError
 from objstore.core.names import backend_path
+from objstore.core.wire.staging import METHOD, StageRecord
+from objstore.core.wire.write_batches import DECLINED
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.write_channel import Commit, ReceivedRecord
@@ -16,8 +18,6 @@ from objstore.runtime import green
 from objstore.runtime.shared_memory.memory_file import read_memory_file
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine
-from objstore.wire.staging import METHOD, StageRecord
-from objstore.wire.write_batches import DECLINED
 
 CHECK_S = 0.25
 """The time between two searches for the bodies that have been released."""

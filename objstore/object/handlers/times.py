@@ -1,4 +1,4 @@
-"""The handlers of quorum reads (wire/consistency/times.py), for both of which a client is waiting.
+"""The handlers of quorum reads (core/wire/consistency/times.py), for both of which a client is waiting.
 
 TIMES returns a replica's timestamps. SPREAD pushes the replica to other drives, for read repair.
 """
@@ -9,6 +9,9 @@ from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest, Damaged
 from objstore.core.names import backend_path
+from objstore.core.wire.consistency.times import PROTOCOL, TO, devices_in, response_line, timestamp_in
+from objstore.core.wire.entries import KEY_HEAD
+from objstore.core.wire.object_read import CHANGED, WRITTEN, not_found_headers
 from objstore.http.protocol.lines import LineResponder
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import status_of
@@ -24,9 +27,6 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.keys import names_whole_key
 from objstore.storage.replicas import ObjectReplica, times_of
 from objstore.storage.resolve import LiveSet, versions_of
-from objstore.wire.consistency.times import PROTOCOL, TO, devices_in, response_line, timestamp_in
-from objstore.wire.entries import KEY_HEAD
-from objstore.wire.object_read import CHANGED, WRITTEN, not_found_headers
 
 
 class TimesHandler:

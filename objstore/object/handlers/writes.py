@@ -1,4 +1,4 @@
-"""Commits the records of write batches (wire/write_records.py): many PUTs, POSTs and DELETEs with one sync.
+"""Commits the records of write batches (core/wire/write_records.py): many PUTs, POSTs and DELETEs with one sync.
 
 A record is stored only in the ordinary case, in which it is later than every stored change of its name and needs no
 update of the expiry queue. The server declines every other record, one whose object has a damage marker, and one that
@@ -19,6 +19,17 @@ from typing import NamedTuple
 
 from objstore.core.errors import DomainError, DriveFull
 from objstore.core.names import BackendPath
+from objstore.core.wire.consistency.promise import PROMISE, WriteOrder
+from objstore.core.wire.consistency.times import STALE_HEADERS
+from objstore.core.wire.container_update import ContainerUpdate
+from objstore.core.wire.entries import KEYED
+from objstore.core.wire.fragments import COMMIT, NO_COMMIT, CommitResult, is_prepare_only
+from objstore.core.wire.object_change import cleans_queue, if_delete_at, is_from_deleted_container, replacement_headers
+from objstore.core.wire.object_lock import is_unchecked
+from objstore.core.wire.request import DRIVE_FULL
+from objstore.core.wire.staging import STAGED, StagedBody
+from objstore.core.wire.write_batches import DECLINED
+from objstore.core.wire.write_records import CommitRecord, ObjectRecord, PostRecord, PromiseRecord
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.write_channel import ReceivedRecord
@@ -34,17 +45,6 @@ from objstore.runtime.green import Task, spawn
 from objstore.storage.address import KeyedAddress, ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, ETAG, Absent, Batch, StoredObject
 from objstore.storage.separate_writes import SeparateWrites
-from objstore.wire.consistency.promise import PROMISE, WriteOrder
-from objstore.wire.consistency.times import STALE_HEADERS
-from objstore.wire.container_update import ContainerUpdate
-from objstore.wire.entries import KEYED
-from objstore.wire.fragments import COMMIT, NO_COMMIT, CommitResult, is_prepare_only
-from objstore.wire.object_change import cleans_queue, if_delete_at, is_from_deleted_container, replacement_headers
-from objstore.wire.object_lock import is_unchecked
-from objstore.wire.request import DRIVE_FULL
-from objstore.wire.staging import STAGED, StagedBody
-from objstore.wire.write_batches import DECLINED
-from objstore.wire.write_records import CommitRecord, ObjectRecord, PostRecord, PromiseRecord
 
 _Write = tuple[ReceivedRecord, ObjectRecord | CommitRecord, ObjectAddress]
 _MALFORMED = (DomainError, AttributeError, KeyError, TypeError, ValueError)

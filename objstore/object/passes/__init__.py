@@ -1,1 +1,1 @@
-"""The daemons that maintain objects. Each sub-package implements one Pass (daemon/pass_.py)."""
+"""The daemons that maintain objects. Each sub-package implements one Pass (backend/daemon/pass_.py)."""

@@ -23,27 +23,16 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import quote
 
-from objstore.config.settings import Settings, choice, decimal, setting
+from objstore.backend.daemon.orphans import OrphanTimes
+from objstore.backend.peers.failure import NodeFailure, name_of
+from objstore.backend.peers.node_client import NodeClient, Reply
+from objstore.backend.peers.queue_rows import direct_client
+from objstore.backend.peers.shard_lookup import ShardLookup, ShardsUnknown
 from objstore.core.errors import BadRequest
 from objstore.core.listing import OF_VERSIONS
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.orphans import OrphanTimes
-from objstore.db.container.broker import SHARDED, UNSHARDED
-from objstore.http.client.peer_identity import current_identity
-from objstore.http.status import HTTPStatus
-from objstore.object.passes.watchers import DELETE, KEEP, QUARANTINE, SeenObject, WatcherContext
-from objstore.peers.failure import NodeFailure, name_of
-from objstore.peers.node_client import NodeClient, Reply
-from objstore.peers.queue_rows import direct_client
-from objstore.peers.shard_lookup import ShardLookup, ShardsUnknown
-from objstore.ring.model import Ring
-from objstore.ring.reload import ReloadingRing
-from objstore.runtime.confirmed_time import confirmed_s
-from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.storage.address import ObjectAddress
-from objstore.storage.drive import DriveDirectories
-from objstore.wire.container_info import (
+from objstore.core.wire.container_info import (
     SHARDING_STATE,
     created_at,
     deleted_at,
@@ -53,8 +42,19 @@ from objstore.wire.container_info import (
     put_at,
     sharding_state,
 )
-from objstore.wire.request import of_policy
-from objstore.wire.shard_range import ShardState
+from objstore.core.wire.request import of_policy
+from objstore.core.wire.shard_range import ShardState
+from objstore.http.client.peer_identity import current_identity
+from objstore.http.status import HTTPStatus
+from objstore.object.passes.watchers import DELETE, KEEP, QUARANTINE, SeenObject, WatcherContext
+from objstore.ring.model import Ring
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime.config.settings import Settings, choice, decimal, setting
+from objstore.runtime.confirmed_time import confirmed_s
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.storage.address import ObjectAddress
+from objstore.storage.db.container.broker import SHARDED, UNSHARDED
+from objstore.storage.drive import DriveDirectories
 
 _CHANGING = "its shard is unknown, or is being split or merged"
 _log = logging.getLogger("objstore.object.auditor")

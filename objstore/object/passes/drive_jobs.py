@@ -5,10 +5,10 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.consistency.sync_state import STALE_PARTITIONS
+from objstore.backend.consistency.sync_state import STALE_PARTITIONS
+from objstore.backend.daemon.pass_ import FAILURES, Counts, PassJob, PassScope
 from objstore.core.errors import DeviceUnavailable, PowerMismatch
 from objstore.core.policy import policy_directory
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassScope
 from objstore.object.passes.local_rings import LocalServer
 from objstore.replication.backfill import Backfill, StalePartitions
 from objstore.ring.model import Ring

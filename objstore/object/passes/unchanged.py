@@ -12,13 +12,13 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from objstore.backend.daemon.pass_ import PassJob, PassScope
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Reply
+from objstore.backend.peers.object_replication import ReplicateCalls
 from objstore.core.errors import DomainError
-from objstore.daemon.pass_ import PassJob, PassScope
 from objstore.object.passes.local_rings import LocalServer
 from objstore.object.passes.replicate.timeouts import TimedOutServers
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
-from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.in_sync_cache import InSyncCache, TokenCheck
 from objstore.replication.scrub import Scrubber
 from objstore.ring.model import ReplicaLocation, Ring

@@ -1,7 +1,7 @@
 """Sends container updates after a PUT, POST or DELETE is durable on this server, and before the response.
 
-The request names the container replicas that this server must update (wire/update_targets.py). If any of them does not
-accept the row in time, the row is stored durably in async_pending, and the object updater later sends it to all
+The request names the container replicas that this server must update (core/wire/update_targets.py). If any of them does
+not accept the row in time, the row is stored durably in async_pending, and the object updater later sends it to all
 replicas. An acknowledged change is therefore never permanently missing from a listing. See doc/formats/objects.md.
 """
 
@@ -13,16 +13,16 @@ from typing import NamedTuple, Protocol
 from objstore.core.errors import BadRequest
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import BackendPath, quoted, text_of
+from objstore.core.wire import update_targets
+from objstore.core.wire.container_update import ContainerUpdate, OriginatingRequest
+from objstore.core.wire.request import USES_RESERVE
+from objstore.core.wire.update_targets import SHARDING_STATE, UpdateTarget
 from objstore.http.wsgi.request import Request
 from objstore.object.updates.delivery import ContainerReplica
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.green import spawn
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.outbox.store import Outbox
-from objstore.wire import update_targets
-from objstore.wire.container_update import ContainerUpdate, OriginatingRequest
-from objstore.wire.request import USES_RESERVE
-from objstore.wire.update_targets import SHARDING_STATE, UpdateTarget
 
 
 class UpdateDelivery(Protocol):

@@ -6,8 +6,8 @@ A busy container thus costs the peer one request and one commit for many rows. T
 are sent individually. A single row is sent without delay.
 
 Each row has the same timeout, counted from its submission. A peer that times out is skipped until it responds again
-(peers/unresponsive.py). Its rows fail immediately, and the caller stores them for the updater. The exception is a
-row that the proxy resends with a timeout of its own, because the client's write would otherwise fail.
+(backend/peers/unresponsive.py). Its rows fail immediately, and the caller stores them for the updater. The exception is
+a row that the proxy resends with a timeout of its own, because the client's write would otherwise fail.
 """
 
 import os
@@ -15,8 +15,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
+from objstore.core.wire.container_update import ContainerUpdate, update_request
 from objstore.http.client.api import request
 from objstore.http.client.errors import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.client.peer_identity import ClusterIdentity
@@ -24,10 +26,8 @@ from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus, is_success
 from objstore.object.updates.expected_rows import ExpectedRows, RowAnnouncement
 from objstore.object.updates.wait_queue import WaitQueue, WaitTicket
-from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime.clock import Clock
 from objstore.runtime.green import spawn
-from objstore.wire.container_update import ContainerUpdate, update_request
 
 GATHER_S = 0.01
 """The longest time that a row waits for announced rows."""

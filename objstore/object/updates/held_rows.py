@@ -8,11 +8,11 @@ import logging
 from typing import NamedTuple, Protocol
 
 from objstore.core.errors import DomainError
+from objstore.core.wire.container_update import ContainerUpdate
 from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.object.updates.intent_markers import OpenChange
 from objstore.runtime import green
-from objstore.wire.container_update import ContainerUpdate
 
 HOLD_S = 5.0
 """The time within which the caller must confirm a row."""

@@ -6,9 +6,9 @@ from objstore.core import uploads
 from objstore.core.entries import listed_type
 from objstore.core.info import ADMITTED
 from objstore.core.names import BackendPath
+from objstore.core.wire.container_update import ContainerUpdate, listing_values
+from objstore.core.wire.header_values import Header
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
-from objstore.wire.container_update import ContainerUpdate, listing_values
-from objstore.wire.header_values import Header
 
 
 def stored_values(

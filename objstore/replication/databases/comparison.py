@@ -13,20 +13,20 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from objstore.backend.peers.database_replication import DatabasePeers
+from objstore.backend.peers.failure import NodeFailure
 from objstore.core.change_tokens import is_same
 from objstore.core.part_power import partition_at
-from objstore.db.database import Databases
-from objstore.db.location import ACCOUNTS
-from objstore.db.maintenance.reclaim import Cutoffs
-from objstore.db.replication.summary import LocalSummary
-from objstore.peers.database_replication import DatabasePeers
-from objstore.peers.failure import NodeFailure
+from objstore.core.wire.replication.database_summaries import DatabaseSummary
 from objstore.replication.databases.plan import PER_DIFF, needs_exchange, sync_lag
 from objstore.replication.databases.summaries import LocalPartition, SummaryReader
 from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
-from objstore.wire.replication.database_summaries import DatabaseSummary
+from objstore.storage.db.database import Databases
+from objstore.storage.db.location import ACCOUNTS
+from objstore.storage.db.maintenance.reclaim import Cutoffs
+from objstore.storage.db.replication.summary import LocalSummary
 
 Others = Mapping[int, Sequence[ReplicaLocation]]
 """The other replicas of each partition."""

@@ -3,14 +3,12 @@
 import logging
 from collections.abc import Callable
 
-from objstore.consistency.sync_state import SyncStateStore
-from objstore.daemon.context import DaemonContext
-from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
-from objstore.db.database import Databases
-from objstore.db.kind import DatabaseKind
+from objstore.backend.consistency.sync_state import SyncStateStore
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.peers.database_replication import DatabasePeers
+from objstore.core.wire.identity import cluster_id
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
-from objstore.peers.database_replication import DatabasePeers
 from objstore.replication.backfill import Backfill
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.replicator import DatabaseReplicationOptions, DatabaseReplicator, ReplicationHooks
@@ -23,7 +21,9 @@ from objstore.replication.rsync_module import is_installed
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.wire.identity import cluster_id
+from objstore.storage.db.connection import IDLE_CONNECTIONS_PER_PASS
+from objstore.storage.db.database import Databases
+from objstore.storage.db.kind import DatabaseKind
 
 
 def make_replicator[S: (AccountReplicatorSettings, ContainerReplicatorSettings)](

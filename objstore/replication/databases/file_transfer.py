@@ -17,15 +17,15 @@ from functools import partial
 
 import apsw
 
-from objstore.db.connection import Busy
-from objstore.db.database import Database, Databases
-from objstore.db.file_copy import snapshot
-from objstore.db.live_copy import is_large
-from objstore.peers.database_replication import CallSucceeded, DatabaseLocation, DatabaseMissing, DatabasePeers
-from objstore.peers.failure import NodeFailure
+from objstore.backend.peers.database_replication import CallSucceeded, DatabaseLocation, DatabaseMissing, DatabasePeers
+from objstore.backend.peers.failure import NodeFailure
 from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.rsync_login import may_use_rsync
 from objstore.replication.rsync_process import watching_peer
+from objstore.storage.db.connection import Busy
+from objstore.storage.db.database import Database, Databases
+from objstore.storage.db.file_copy import snapshot
+from objstore.storage.db.live_copy import is_large
 
 PIECE_BYTES = 4 * 1024 * 1024
 COPY_SUFFIX = ".tmp"

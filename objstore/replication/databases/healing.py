@@ -1,4 +1,4 @@
-"""Ends the markers of incomplete replicas (db/damage.py), and passes on those that have no source.
+"""Ends the markers of incomplete replicas (storage/db/damage.py), and passes on those that have no source.
 
 Every write that a replica has acknowledged is on a majority. The replica therefore has all of them again once it has
 received the database from so many intact members that the remaining ones, including itself, are no majority. A stale
@@ -13,19 +13,19 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.backend.consistency.joint_quorum import replica_slots_of
+from objstore.backend.peers.database_replication import CallSucceeded, DatabaseLocation, DatabasePeers
+from objstore.backend.peers.failure import NodeFailure
 from objstore.core.errors import NotFound
-from objstore.db import losses
-from objstore.db.damage import Loss, MarkerTimes
-from objstore.db.database import Database
-from objstore.db.replication import outbound
+from objstore.core.wire.consistency import backfill
+from objstore.core.wire.container_change import is_confirmed
+from objstore.core.wire.request import DAMAGED
 from objstore.http.status import HTTPStatus
-from objstore.peers.database_replication import CallSucceeded, DatabaseLocation, DatabasePeers
-from objstore.peers.failure import NodeFailure
 from objstore.ring.model import ReplicaLocation, Ring
-from objstore.wire.consistency import backfill
-from objstore.wire.container_change import is_confirmed
-from objstore.wire.request import DAMAGED
+from objstore.storage.db import losses
+from objstore.storage.db.damage import Loss, MarkerTimes
+from objstore.storage.db.database import Database
+from objstore.storage.db.replication import outbound
 
 IN_FLIGHT_S = 20.0
 """The age at which a marker may end. A write that the replica has just acknowledged may be on its way to the others."""

@@ -2,12 +2,12 @@
 
 from dataclasses import dataclass
 
-from objstore.daemon.pass_ import (
+from objstore.backend.daemon.pass_ import (
     PassJob,
 )
-from objstore.db.location import Location
 from objstore.replication.backfill import StalePartitions
 from objstore.replication.databases.comparison import PartitionProgress
+from objstore.storage.db.location import Location
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,19 +5,19 @@ Clients can reach a new drive before its replicator's first pass, so the server 
 
 from functools import partial
 
+from objstore.backend.dbserver.server import DatabaseServer
+from objstore.backend.peers.database_replication import DatabasePeers
 from objstore.core.part_power import partition_at
-from objstore.db.database import Database
-from objstore.db.location import Location
-from objstore.dbserver.server import DatabaseServer
+from objstore.core.wire.replication import losses
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.peers.database_replication import DatabasePeers
 from objstore.replication.losses.inheritance import LossInheritance
 from objstore.ring.model import Ring
 from objstore.runtime.disk.errors import disk_errors
-from objstore.wire.replication import losses
+from objstore.storage.db.database import Database
+from objstore.storage.db.location import Location
 
 _REMEMBERED_S = 2.0
 """How long a partition is not examined again. A member that is replaced meanwhile finds the loss by itself."""

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from objstore.wire.replication.database_summaries import DatabaseSummary
-from objstore.wire.shard_range import MOVING_OUT, ShardRange
+from objstore.core.wire.replication.database_summaries import DatabaseSummary
+from objstore.core.wire.shard_range import MOVING_OUT, ShardRange
 
 PER_DIFF = 1000
 """The default number of rows in one merge_items request."""

@@ -1,11 +1,11 @@
 """Read repair and backfill on an account or container server.
 
 TIMES returns the digest of a database, and SPREAD pushes the database to other replicas while a client's read waits
-(wire/consistency/times.py). The push is the replicator's usual exchange, run immediately for one database. A replica
-that is far behind is repaired in the background, while the proxy uses the others.
+(core/wire/consistency/times.py). The push is the replicator's usual exchange, run immediately for one database. A
+replica that is far behind is repaired in the background, while the proxy uses the others.
 
-Backfill pushes all databases of some partitions to a replica that may have lost data (wire/consistency/backfill.py).
-An incomplete replica cannot do that alone (healing.py).
+Backfill pushes all databases of some partitions to a replica that may have lost data
+(core/wire/consistency/backfill.py). An incomplete replica cannot do that alone (healing.py).
 """
 
 import logging
@@ -17,34 +17,14 @@ from operator import attrgetter
 
 import apsw
 
+from objstore.backend.dbserver.server import DatabaseServer, digest_of, latest_timestamp
+from objstore.backend.peers.database_replication import DatabaseLocation, DatabasePeers
 from objstore.core.errors import BadRequest, Damaged, DomainError, NotFound
 from objstore.core.names import BackendPath
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import ZERO
-from objstore.db import damage, losses, on_disk, second_copy
-from objstore.db import metadata as meta
-from objstore.db.database import Database
-from objstore.db.location import Location, is_hash
-from objstore.db.replication import outbound
-from objstore.dbserver.server import DatabaseServer, digest_of, latest_timestamp
-from objstore.http.client.peer_identity import current_identity
-from objstore.http.client.pool import ConnectionPool
-from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.dispatch import Handler
-from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response
-from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
-from objstore.replication.databases.file_transfer import DatabaseFileSender
-from objstore.replication.databases.healing import DatabaseHealer, Refill
-from objstore.replication.databases.lost_partitions import LostPartitions
-from objstore.replication.databases.plan import PeerStatus
-from objstore.replication.databases.sender import DatabaseSender
-from objstore.replication.databases.summaries import SummaryReader
-from objstore.ring.model import ReplicaLocation
-from objstore.runtime import green
-from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.wire.consistency import backfill
-from objstore.wire.consistency.times import (
+from objstore.core.wire.consistency import backfill
+from objstore.core.wire.consistency.times import (
     DIGEST,
     EXHAUSTIVE,
     LATEST,
@@ -56,8 +36,28 @@ from objstore.wire.consistency.times import (
     URGENT,
     devices_in,
 )
-from objstore.wire.container_change import CLOSED, is_closed
-from objstore.wire.part_power import stated_power
+from objstore.core.wire.container_change import CLOSED, is_closed
+from objstore.core.wire.part_power import stated_power
+from objstore.http.client.peer_identity import current_identity
+from objstore.http.client.pool import ConnectionPool
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.dispatch import Handler
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.healing import DatabaseHealer, Refill
+from objstore.replication.databases.lost_partitions import LostPartitions
+from objstore.replication.databases.plan import PeerStatus
+from objstore.replication.databases.sender import DatabaseSender
+from objstore.replication.databases.summaries import SummaryReader
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime import green
+from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.storage.db import damage, losses, on_disk, second_copy
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.database import Database
+from objstore.storage.db.location import Location, is_hash
+from objstore.storage.db.replication import outbound
 
 PEER_TIMEOUT_S = 5.0
 """The timeout for one response from another server. It is short because a client is waiting."""

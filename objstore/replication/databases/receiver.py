@@ -16,18 +16,10 @@ from objstore.core.errors import BadRequest, BodyTooLarge, NotFound
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import text_of
 from objstore.core.timestamp import Timestamp
-from objstore.db import losses, on_disk
-from objstore.db import metadata as meta
-from objstore.db.container import shards
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.damage import Loss
-from objstore.db.database import Database, Databases
-from objstore.db.location import ACCOUNTS
-from objstore.db.maintenance.check import received_file_problem
-from objstore.db.replication import inbound, outbound
-from objstore.db.replication.wire_rows import container_row_of, object_row_of, row_id_of
-from objstore.db.rows import merge_container_rows, merge_object_rows
-from objstore.db.sync_points import raise_sync_points
+from objstore.core.wire import shard_range
+from objstore.core.wire.replication import change_tokens
+from objstore.core.wire.replication import replicate_database as wire
+from objstore.core.wire.replication.replicate_database import FilePiece
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -39,10 +31,18 @@ from objstore.runtime.concurrency.time_slice import yielding_json_loads, yieldin
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import Devices, Reserve
 from objstore.runtime.disk.errors import disk_errors
-from objstore.wire import shard_range
-from objstore.wire.replication import change_tokens
-from objstore.wire.replication import replicate_database as wire
-from objstore.wire.replication.replicate_database import FilePiece
+from objstore.storage.db import losses, on_disk
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.container import shards
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.damage import Loss
+from objstore.storage.db.database import Database, Databases
+from objstore.storage.db.location import ACCOUNTS
+from objstore.storage.db.maintenance.check import received_file_problem
+from objstore.storage.db.replication import inbound, outbound
+from objstore.storage.db.replication.wire_rows import container_row_of, object_row_of, row_id_of
+from objstore.storage.db.rows import merge_container_rows, merge_object_rows
+from objstore.storage.db.sync_points import raise_sync_points
 
 BODY_BYTES_MAX = 256 * 1024 * 1024
 """The limit for one REPLICATE body. A merge_items request of 8,000 rows with the longest names stays far below it."""

@@ -1,7 +1,8 @@
 """Moves databases to the partition that the ring's power gives them, on the same drive.
 
 A database has a rollback journal and a lock file, so it cannot be linked into two partitions. Its whole directory is
-renamed under its locks instead, and servers find it in either place (db/database_file.py). A rename never replaces a
+renamed under its locks instead, and servers find it in either place (storage/db/database_file.py). A rename never
+replaces a
 database: if the drive has two copies, the replicator merges the misplaced one into the other, as it does for a handoff.
 """
 
@@ -10,12 +11,12 @@ import os
 from collections.abc import Iterator
 
 from objstore.core.errors import NotFound
-from objstore.db import on_disk
-from objstore.db.database import Database
-from objstore.db.location import Location
-from objstore.db.pending import journal
 from objstore.replication.databases.removal import remove_empty, remove_old_copies
 from objstore.runtime.disk import presence
+from objstore.storage.db import on_disk
+from objstore.storage.db.database import Database
+from objstore.storage.db.location import Location
+from objstore.storage.db.pending import journal
 
 _CREATION_S = 60.0
 """A temporary file of this age is not part of a creation that is still running."""

@@ -9,13 +9,13 @@ for the lock then finds no database, and gets 404.
 import os
 import time
 
-from objstore.db import second_copy
-from objstore.db.connection import connect, retry_while_busy
-from objstore.db.database import Database
-from objstore.db.location import Location
-from objstore.db.pending import journal
-from objstore.db.replication.outbound import local_state
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.db import second_copy
+from objstore.storage.db.connection import connect, retry_while_busy
+from objstore.storage.db.database import Database
+from objstore.storage.db.location import Location
+from objstore.storage.db.pending import journal
+from objstore.storage.db.replication.outbound import local_state
 
 _COPIES = (".tmp", ".tmp-journal")
 

@@ -36,12 +36,8 @@ from typing import Protocol
 
 import apsw
 
-from objstore.consistency.sync_state import STALE_PARTITIONS
-from objstore.core.change_tokens import UNSTABLE
-from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
-from objstore.core.part_power import partition_at
-from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import (
+from objstore.backend.consistency.sync_state import STALE_PARTITIONS
+from objstore.backend.daemon.pass_ import (
     DEFERRED,
     FAILURES,
     UNDELIVERED,
@@ -52,13 +48,12 @@ from objstore.daemon.pass_ import (
     RestRule,
     all_but,
 )
-from objstore.db import damage, losses, on_disk
-from objstore.db.database import Database, Databases
-from objstore.db.location import Location
-from objstore.db.maintenance.reclaim import Cutoffs, reclaim
-from objstore.db.replication import outbound
-from objstore.db.replication.outbound import LocalState
-from objstore.peers.database_replication import DatabaseLocation
+from objstore.backend.peers.database_replication import DatabaseLocation
+from objstore.core.change_tokens import UNSTABLE
+from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
+from objstore.core.part_power import partition_at
+from objstore.core.timestamp import Timestamp
+from objstore.core.wire.replication.database_summaries import PARTITIONS_MAX
 from objstore.replication.backfill import Backfill
 from objstore.replication.databases.comparison import PartitionProgress, SummaryComparison
 from objstore.replication.databases.healing import DatabaseHealer
@@ -86,8 +81,13 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_layout import is_record_due, write_layout
 from objstore.runtime.disk.sql import Connection
+from objstore.storage.db import damage, losses, on_disk
+from objstore.storage.db.database import Database, Databases
+from objstore.storage.db.location import Location
+from objstore.storage.db.maintenance.reclaim import Cutoffs, reclaim
+from objstore.storage.db.replication import outbound
+from objstore.storage.db.replication.outbound import LocalState
 from objstore.storage.reclaim import retention_s
-from objstore.wire.replication.database_summaries import PARTITIONS_MAX
 
 _STATS = ("success", "diff", "no_change", "rsync", "remove", "empty", "rows")
 """The counters that recon shows, by Swift's names.

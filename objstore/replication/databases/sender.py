@@ -16,30 +16,21 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from objstore.core.change_tokens import UNSTABLE
-from objstore.core.errors import DomainError
-from objstore.core.hashing import HashSecrets
-from objstore.core.policy import Policies
-from objstore.core.timestamp import ZERO, Timestamp
-from objstore.db import metadata as meta
-from objstore.db.connection import read_transaction
-from objstore.db.container import shards
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.container.generations import MARKER
-from objstore.db.database import Database
-from objstore.db.live_copy import is_large
-from objstore.db.location import CONTAINERS
-from objstore.db.replication import inbound, outbound
-from objstore.db.replication.outbound import LocalState
-from objstore.db.sync_points import OUTGOING, original_of, raise_sync_points
-from objstore.peers.database_replication import (
+from objstore.backend.peers.database_replication import (
     CallSucceeded,
     DatabaseLocation,
     DatabaseMissing,
     DatabasePeers,
     SyncResponse,
 )
-from objstore.peers.failure import NodeFailure
+from objstore.backend.peers.failure import NodeFailure
+from objstore.core.change_tokens import UNSTABLE
+from objstore.core.errors import DomainError
+from objstore.core.hashing import HashSecrets
+from objstore.core.policy import Policies
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.wire.incomplete import NEEDS_NOTHING
+from objstore.core.wire.request import of_policy
 from objstore.replication.databases.file_transfer import DatabaseFileSender, TransferInProgress
 from objstore.replication.databases.plan import (
     InSync,
@@ -54,8 +45,17 @@ from objstore.replication.databases.plan import (
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.sql import Connection
-from objstore.wire.incomplete import NEEDS_NOTHING
-from objstore.wire.request import of_policy
+from objstore.storage.db import metadata as meta
+from objstore.storage.db.connection import read_transaction
+from objstore.storage.db.container import shards
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.container.generations import MARKER
+from objstore.storage.db.database import Database
+from objstore.storage.db.live_copy import is_large
+from objstore.storage.db.location import CONTAINERS
+from objstore.storage.db.replication import inbound, outbound
+from objstore.storage.db.replication.outbound import LocalState
+from objstore.storage.db.sync_points import OUTGOING, original_of, raise_sync_points
 
 _REMOVED = "the peer's database was removed during the exchange"
 _QUICK_S = 0.5

@@ -3,9 +3,9 @@ noted."""
 
 from dataclasses import dataclass
 
-from objstore.config.settings import SettingType, boolean, decimal, number, setting
-from objstore.daemon.settings import DaemonSettings, Rate
+from objstore.backend.daemon.settings import DaemonSettings, Rate
 from objstore.replication.rsync_module import checked_module
+from objstore.runtime.config.settings import SettingType, boolean, decimal, number, setting
 
 
 def _handoff_delete(value: str) -> int:

@@ -1,8 +1,8 @@
 """Collects the summaries of the databases in some partitions, for the local replicator and for a peer's.
 
-Only databases that have changed are opened (db/scanner.py). Pending rows are merged first, because the hash of the rows
-does not cover them. A database without a summary counts as different from every other replica, so any doubt leads to a
-full exchange. Summaries never justify a removal.
+Only databases that have changed are opened (storage/db/scanner.py). Pending rows are merged first, because the hash of
+the rows does not cover them. A database without a summary counts as different from every other replica, so any doubt
+leads to a full exchange. Summaries never justify a removal.
 """
 
 import math
@@ -15,13 +15,8 @@ from functools import partial
 import apsw
 
 from objstore.core.errors import DomainError
-from objstore.db import on_disk
-from objstore.db.database import Database, Databases
-from objstore.db.location import Location
-from objstore.db.on_disk import FileSignature
-from objstore.db.pending.journal import journal_at, pending_bytes
-from objstore.db.replication.summary import LocalSummary, build_together, merge_pending, summary_of
-from objstore.db.scanner import DatabaseScanner, UnreadableDatabase
+from objstore.core.wire.replication import database_summaries as wire
+from objstore.core.wire.replication.summaries import parse_request
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
@@ -31,8 +26,13 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.errors import disk_errors
-from objstore.wire.replication import database_summaries as wire
-from objstore.wire.replication.summaries import parse_request
+from objstore.storage.db import on_disk
+from objstore.storage.db.database import Database, Databases
+from objstore.storage.db.location import Location
+from objstore.storage.db.on_disk import FileSignature
+from objstore.storage.db.pending.journal import journal_at, pending_bytes
+from objstore.storage.db.replication.summary import LocalSummary, build_together, merge_pending, summary_of
+from objstore.storage.db.scanner import DatabaseScanner, UnreadableDatabase
 
 RESPONSE_S = 1.0
 """A server starts on no further partition after this time. The replicator then requests the others again."""

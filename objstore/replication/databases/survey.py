@@ -1,4 +1,4 @@
-"""Finds the databases of a drive that do not match the second copies of their settings (db/second_copy.py).
+"""Finds the databases of a drive that do not match the second copies of their settings (storage/db/second_copy.py).
 
 The replicator inspects these. A database thereby gains its first copy, a copy that a power failure has left outdated is
 written again, and a database that has vanished is noticed without a request.
@@ -7,10 +7,10 @@ written again, and a database that has vanished is noticed without a request.
 from collections.abc import Iterator
 
 from objstore.core.part_power import partition_at
-from objstore.db import on_disk, second_copy
-from objstore.db.database import Databases
-from objstore.db.location import ACCOUNTS, Location, is_hash
-from objstore.db.replication.summary import committed_settings_of
+from objstore.storage.db import on_disk, second_copy
+from objstore.storage.db.database import Databases
+from objstore.storage.db.location import ACCOUNTS, Location, is_hash
+from objstore.storage.db.replication.summary import committed_settings_of
 
 SURVEY_INTERVAL_S = 86_400.0
 """A replicator surveys each drive in its first pass, and then at this interval."""

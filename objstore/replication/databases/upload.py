@@ -1,4 +1,4 @@
-"""Reception of a database file in pieces (wire/replication/replicate_database.py) into the drive's tmp/, as an
+"""Reception of a database file in pieces (core/wire/replication/replicate_database.py) into the drive's tmp/, as an
 alternative to rsync.
 
 As after rsync, complete_rsync or rsync_then_merge then verifies, syncs and installs the file. The upload itself
@@ -11,8 +11,7 @@ from contextlib import suppress
 from functools import partial
 
 from objstore.core.errors import BadRequest, BodyTooLarge, InsufficientStorage
-from objstore.db.database import Databases
-from objstore.db.replication.inbound import own_path
+from objstore.core.wire.replication.replicate_database import FilePiece
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -20,7 +19,8 @@ from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.runtime.disk.devices import Devices, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.replication.replicate_database import FilePiece
+from objstore.storage.db.database import Databases
+from objstore.storage.db.replication.inbound import own_path
 
 PIECE_BYTES_MAX = 64 * 1024 * 1024
 

@@ -1,28 +1,28 @@
 """The container of a failed PUT that a daemon is about to complete or to roll back.
 
 A proxy sends the row of its PUT, checks the container afterwards, and rolls the PUT back if the container is gone
-(proxy/consistency/container_deletion.py). A daemon takes the place of that proxy, and has the same duties.
+(proxy/server/consistency/container_deletion.py). A daemon takes the place of that proxy, and has the same duties.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
 
+from objstore.backend.peers.deletion_proof import is_complete, is_majority, query_replicas, replicas_with_deletion
+from objstore.backend.peers.fragment_calls import NamedObject
+from objstore.backend.peers.node_client import Headers, NodeClient, Reply
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.info import ADMITTED
 from objstore.core.replicas import void_tombstone
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire import container_info, update_targets
+from objstore.core.wire.object_lock import CHECKED
+from objstore.core.wire.request import of_policy
 from objstore.http.status import HTTPStatus
-from objstore.peers.deletion_proof import is_complete, is_majority, query_replicas, replicas_with_deletion
-from objstore.peers.fragment_calls import NamedObject
-from objstore.peers.node_client import Headers, NodeClient, Reply
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
-from objstore.wire import container_info, update_targets
-from objstore.wire.object_lock import CHECKED
-from objstore.wire.request import of_policy
 
 _NOTHING_TO_DELETE = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.GONE)
 _PAUSES_S = (0.1, 0.4, 1.5, 2.0, 4.0)

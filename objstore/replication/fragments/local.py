@@ -5,6 +5,9 @@ from dataclasses import dataclass
 
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import ZERO
+from objstore.core.wire.fragments import split_digest
+from objstore.core.wire.replication.fragments import RECORD_BODY_BYTES, RECORDS_BYTES, FragmentSummary, Holding
+from objstore.core.wire.replication.records import ReplicatedRecord
 from objstore.replication.objects.digest_exchange import TIME_BUDGET_S
 from objstore.runtime.checksum import parse_crc
 from objstore.runtime.clock import Clock
@@ -12,9 +15,6 @@ from objstore.storage.engine import CRC_HEADER, Engine, StoredPartition
 from objstore.storage.packing import PackedObjects, records_of
 from objstore.storage.replicas import DamagedObject, ObjectReplica
 from objstore.storage.resolve import LiveSet, resolve, versions_of
-from objstore.wire.fragments import split_digest
-from objstore.wire.replication.fragments import RECORD_BODY_BYTES, RECORDS_BYTES, FragmentSummary, Holding
-from objstore.wire.replication.records import ReplicatedRecord
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,14 +10,14 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from objstore.consistency.fragment_quorum import FragmentQuorum
-from objstore.consistency.joint_quorum import ReplicaSlots
-from objstore.consistency.quorum import fragment_read_quorum
+from objstore.backend.consistency.fragment_quorum import FragmentQuorum
+from objstore.backend.consistency.joint_quorum import ReplicaSlots
+from objstore.backend.consistency.quorum import fragment_read_quorum
 from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import ZERO, Timestamp
+from objstore.core.wire.fragments import Fragment
+from objstore.core.wire.replication.fragments import Holding
 from objstore.ring.model import ReplicaLocation
-from objstore.wire.fragments import Fragment
-from objstore.wire.replication.fragments import Holding
 
 NOTHING = Holding()
 

@@ -2,8 +2,8 @@
 
 Everything is offered first, so a fragment is read or rebuilt only if the member still lacks it. The offer of a
 committed version commits it on a member that has it prepared. Small fragments travel as records
-(wire/replication/records.py), whose sources are read in bulk too. All others are ordinary subrequests. A session with
-records may cover many partitions. One that confirms or is urgent has none.
+(core/wire/replication/records.py), whose sources are read in bulk too. All others are ordinary subrequests. A session
+with records may cover many partitions. One that confirms or is urgent has none.
 """
 
 from collections import Counter, defaultdict
@@ -12,15 +12,20 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from objstore.consistency.quorum import fragment_read_quorum
+from objstore.backend.consistency.quorum import fragment_read_quorum
+from objstore.backend.peers.duplex import DuplexRequest, open_duplex
+from objstore.backend.peers.failure import NodeFailure, name_of
+from objstore.backend.peers.fragment_calls import FragmentCalls
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.http.headers import title
 from objstore.core.policy import ErasureScheme
-from objstore.erasure.header import BadFragment
+from objstore.core.wire.fragments import FRAGMENT_INDEX, NO_COMMIT, SSYNC_INDEX, Fragment
+from objstore.core.wire.replication import records, ssync
+from objstore.core.wire.replication.fragments import RECORDS_MAX, Holding
+from objstore.core.wire.replication.records import ReplicatedRecord
+from objstore.core.wire.replication.ssync import BadLine, Offer, Purpose, WantedParts
+from objstore.core.wire.request import of_policy
 from objstore.http.client.errors import PeerError
-from objstore.peers.duplex import DuplexRequest, open_duplex
-from objstore.peers.failure import NodeFailure, name_of
-from objstore.peers.fragment_calls import FragmentCalls
 from objstore.replication.fragments.local import LocalFragments
 from objstore.replication.fragments.plan import index_of
 from objstore.replication.fragments.rebuild import CannotRebuild, rebuilt_record
@@ -43,12 +48,7 @@ from objstore.replication.objects.ssync_sender import (
     send_object,
 )
 from objstore.ring.model import ReplicaLocation
-from objstore.wire.fragments import FRAGMENT_INDEX, NO_COMMIT, SSYNC_INDEX, Fragment
-from objstore.wire.replication import records, ssync
-from objstore.wire.replication.fragments import RECORDS_MAX, Holding
-from objstore.wire.replication.records import ReplicatedRecord
-from objstore.wire.replication.ssync import BadLine, Offer, Purpose, WantedParts
-from objstore.wire.request import of_policy
+from objstore.storage.erasure.header import BadFragment
 
 REBUILT, COPIED, BYTES = "rebuilt", "copied", "bytes"
 _BUSY_ATTEMPTS = 20

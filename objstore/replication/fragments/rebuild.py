@@ -1,30 +1,22 @@
 """Rebuilds a fragment archive, one segment at a time, from the local archive and those of other members.
 
 A source is accepted only if it has the same version and ETag as the local archive, and each of its fragments is
-verified before it is used (erasure/decoder.py). A source that fails or is damaged in mid-archive is replaced by another
-one, which continues at the same segment. The memory is that of k + 1 fragments, whatever the size of the object.
+verified before it is used (storage/erasure/decoder.py). A source that fails or is damaged in mid-archive is replaced by
+another one, which continues at the same segment. The memory is that of k + 1 fragments, whatever the size of the
+object.
 """
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from objstore.consistency.quorum import fragment_read_quorum
+from objstore.backend.consistency.quorum import fragment_read_quorum
+from objstore.backend.peers.exchange import BackendExchange, wait_for_completed
+from objstore.backend.peers.failure import name_of
+from objstore.backend.peers.fragment_calls import FragmentCalls, NamedObject, at_main_address
 from objstore.core.policy import ErasureScheme
-from objstore.erasure.decoder import Decoder, VerifiedFragment
-from objstore.erasure.header import BadFragment
-from objstore.erasure.layout import Layout
-from objstore.http.client.errors import PeerError, PeerTimedOut
-from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import BackendExchange, wait_for_completed
-from objstore.peers.failure import name_of
-from objstore.peers.fragment_calls import FragmentCalls, NamedObject, at_main_address
-from objstore.ring.model import ReplicaLocation
-from objstore.runtime import green
-from objstore.runtime.checksum import crc32c
-from objstore.storage.engine import CRC_HEADER, ETAG
-from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.fragments import (
+from objstore.core.wire.consistency.times import timestamp_in
+from objstore.core.wire.fragments import (
     BY_SEALS,
     FRAGMENT_INDEX,
     OBJECT_ETAG,
@@ -33,8 +25,17 @@ from objstore.wire.fragments import (
     Preference,
     preferences_header,
 )
-from objstore.wire.object_read import WRITTEN
-from objstore.wire.replication.records import ReplicatedRecord
+from objstore.core.wire.object_read import WRITTEN
+from objstore.core.wire.replication.records import ReplicatedRecord
+from objstore.http.client.errors import PeerError, PeerTimedOut
+from objstore.http.status import HTTPStatus
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime import green
+from objstore.runtime.checksum import crc32c
+from objstore.storage.engine import CRC_HEADER, ETAG
+from objstore.storage.erasure.decoder import Decoder, VerifiedFragment
+from objstore.storage.erasure.header import BadFragment
+from objstore.storage.erasure.layout import Layout
 
 _log = logging.getLogger("objstore.replication")
 

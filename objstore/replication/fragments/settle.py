@@ -15,21 +15,16 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from objstore.consistency.fragment_quorum import CommitStep, FragmentQuorum, PushStep
-from objstore.consistency.in_sync_replicas import InSyncReplicas
-from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.backend.consistency.fragment_quorum import CommitStep, FragmentQuorum, PushStep
+from objstore.backend.consistency.in_sync_replicas import InSyncReplicas
+from objstore.backend.consistency.joint_quorum import replica_slots_of
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.fragment_calls import FragmentCalls, NamedObject
+from objstore.backend.peers.node_client import Headers, Reply
 from objstore.core.policy import ErasureScheme
 from objstore.core.replicas import void_tombstone
 from objstore.core.timestamp import Timestamp
-from objstore.http.status import HTTPStatus
-from objstore.peers.failure import NodeFailure
-from objstore.peers.fragment_calls import FragmentCalls, NamedObject
-from objstore.peers.node_client import Headers, Reply
-from objstore.replication.fragments.containers import ContainerChecks, ContainerFate
-from objstore.replication.fragments.plan import ObjectState, quorum_of
-from objstore.replication.fragments.survey import CallGuard
-from objstore.ring.model import ReplicaLocation
-from objstore.wire.fragments import (
+from objstore.core.wire.fragments import (
     ABORT,
     COMMIT,
     DISCARD,
@@ -37,8 +32,13 @@ from objstore.wire.fragments import (
     commit_headers,
     identity_query,
 )
-from objstore.wire.replication.fragments import Holding
-from objstore.wire.write_identity import identities_in
+from objstore.core.wire.replication.fragments import Holding
+from objstore.core.wire.write_identity import identities_in
+from objstore.http.status import HTTPStatus
+from objstore.replication.fragments.containers import ContainerChecks, ContainerFate
+from objstore.replication.fragments.plan import ObjectState, quorum_of
+from objstore.replication.fragments.survey import CallGuard
+from objstore.ring.model import ReplicaLocation
 
 COMMITTED, DISCARDED = "committed", "discarded"
 

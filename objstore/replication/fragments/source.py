@@ -5,15 +5,15 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
+from objstore.backend.peers.fragment_calls import FragmentCalls, NamedObject
 from objstore.core.policy import ErasureScheme
-from objstore.peers.fragment_calls import FragmentCalls, NamedObject
+from objstore.core.wire.fragments import NO_COMMIT, Fragment
 from objstore.replication.fragments.rebuild import ArchiveRebuild, LocalArchive, rebuilt_headers
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.disk.read_ahead import ReadAhead
 from objstore.storage.replicas import OpenReplica
-from objstore.wire.fragments import NO_COMMIT, Fragment
 
 
 @dataclass

@@ -11,15 +11,15 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, Protocol
 
-from objstore.peers.failure import NodeFailure
-from objstore.peers.fragment_calls import FragmentCalls
-from objstore.peers.object_replication import ReplicateCalls
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.fragment_calls import FragmentCalls
+from objstore.backend.peers.object_replication import ReplicateCalls
+from objstore.core.wire.replication.fragments import Holding, without_index
 from objstore.replication.fragments.local import LocalFragments, holdings_of
 from objstore.replication.fragments.plan import NOTHING, ObjectState, index_of, is_regular
 from objstore.replication.objects.drive_source import inventories
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.wire.replication.fragments import Holding, without_index
 
 BATCH_OBJECTS = 2000
 BATCH_SUFFIXES = 1024

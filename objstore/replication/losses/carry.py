@@ -8,18 +8,18 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from objstore.consistency.joint_quorum import replica_slots_of
-from objstore.consistency.quorum import vouching_count
+from objstore.backend.consistency.joint_quorum import replica_slots_of
+from objstore.backend.consistency.quorum import vouching_count
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.object_replication import ReplicateCalls
 from objstore.core.errors import DomainError
 from objstore.core.part_power import partition_at
 from objstore.core.policy import ErasureScheme
-from objstore.peers.failure import NodeFailure
-from objstore.peers.object_replication import ReplicateCalls
+from objstore.core.wire.replication.losses import LossQuery, LossReport
 from objstore.replication.backfill import StalePartitions, Verify, by_node
 from objstore.replication.fragments.plan import index_of
 from objstore.replication.losses.local import LocalLosses
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.wire.replication.losses import LossQuery, LossReport
 
 _log = logging.getLogger("objstore.replication")
 

@@ -3,11 +3,11 @@
 A stale member is *blank* if it may lack for good what its place has acknowledged: it has replaced another drive, has
 unidentified losses, or has received the partition as the heir of a lost drive (ring/heirs.py). Any other member that
 has just received it is *added*, and has acknowledged nothing. A drive that is stale only because it was copied or
-switched off vouches like one that is in sync (consistency/sync_state.py).
+switched off vouches like one that is in sync (backend/consistency/sync_state.py).
 
 If the blank members could have formed a write quorum, a backfill cannot restore every write. Each of them then gets the
 marker `unidentified`, and stays stale until `objstore check` has ended it. Reads of objects are meanwhile compared with
-the listings (proxy/policy_types/listing_witness.py). See doc/decisions/0082-lost-writes.md.
+the listings (proxy/server/policy_types/listing_witness.py). See doc/decisions/0082-lost-writes.md.
 """
 
 import logging
@@ -19,17 +19,17 @@ from enum import IntEnum, auto
 from operator import call
 from typing import Any, NamedTuple
 
-from objstore.consistency.joint_quorum import replica_slots_of
-from objstore.consistency.quorum import vouching_count
-from objstore.consistency.sync_state import SyncStateStore
+from objstore.backend.consistency.joint_quorum import replica_slots_of
+from objstore.backend.consistency.quorum import vouching_count
+from objstore.backend.consistency.sync_state import SyncStateStore
+from objstore.backend.peers.failure import NodeFailure
 from objstore.core.policy import ErasureScheme
-from objstore.peers.failure import NodeFailure
+from objstore.core.wire.replication.losses import LossQuery, LossReport
 from objstore.ring.heirs import is_heir
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime import green
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.replication.losses import LossQuery, LossReport
 
 _log = logging.getLogger("objstore.replication")
 

@@ -4,8 +4,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 
-from objstore.consistency.sync_state import SyncStateStore
+from objstore.backend.consistency.sync_state import SyncStateStore
 from objstore.core.part_power import partition_at
+from objstore.core.wire.replication.losses import ITEMS_MAX, LossQuery, LossReport, ObjectNames
 from objstore.replication.losses.inheritance import drive_report
 from objstore.runtime.disk.damage_markers import UNIDENTIFIED, UNKNOWN_HASH, DamageMarkers
 from objstore.runtime.disk.devices import Devices
@@ -15,7 +16,6 @@ from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Engine
 from objstore.storage.losses import UNREADABLE, lost_names, with_index
 from objstore.storage.resolve import LiveSet
-from objstore.wire.replication.losses import ITEMS_MAX, LossQuery, LossReport, ObjectNames
 
 
 @dataclass(frozen=True, slots=True)

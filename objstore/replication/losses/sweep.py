@@ -20,12 +20,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 
-from objstore.consistency.quorum import vouching_count
-from objstore.consistency.sync_state import SyncStateStore
+from objstore.backend.consistency.quorum import vouching_count
+from objstore.backend.consistency.sync_state import SyncStateStore
+from objstore.backend.peers.object_replication import ReplicateCalls
 from objstore.core.errors import InsufficientStorage
 from objstore.core.part_power import partition_at
 from objstore.core.policy import ErasureScheme
-from objstore.peers.object_replication import ReplicateCalls
+from objstore.core.wire.replication.losses import ITEMS_MAX, LossQuery, LossReport, ObjectNames
 from objstore.replication.losses.local import LocalLosses
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import ReplicaLocation, Ring
@@ -40,7 +41,6 @@ from objstore.storage.fragments import is_committed, parts_to_verify
 from objstore.storage.losses import UNREADABLE, file_named, has_reached, lost_names
 from objstore.storage.replicas import AuditFailure
 from objstore.storage.resolve import TOMBSTONE, resolve
-from objstore.wire.replication.losses import ITEMS_MAX, LossQuery, LossReport, ObjectNames
 
 ENDED, REMAINING = "markers_ended", "markers"
 SETTLED_S = 600.0

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from objstore.peers.failure import NodeFailure
+from objstore.backend.peers.failure import NodeFailure
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.plan import BATCH_OBJECTS, SMALL_BYTES, SMALL_OBJECTS
 from objstore.replication.objects.record_sender import BUSY, Offers, RecordSession

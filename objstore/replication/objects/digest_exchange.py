@@ -1,5 +1,5 @@
 """Digest exchange, which finds the partitions that match on all primaries with one request per peer
-(wire/replication/summaries.py).
+(core/wire/replication/summaries.py).
 
 Any partition that is not found to match, for whatever reason, is then compared individually.
 """
@@ -8,10 +8,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from objstore.core.errors import DomainError
+from objstore.core.wire.replication.summaries import PartitionSummary
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 from objstore.storage.engine import Engine
-from objstore.wire.replication.summaries import PartitionSummary
 
 TIME_BUDGET_S = 2.0
 """The time after which no further partition is summarised. Uncached partitions could otherwise exceed the caller's

@@ -4,15 +4,15 @@ import logging
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
+from objstore.backend.daemon.pace import Pacer
 from objstore.core.hashing import HashSecrets
-from objstore.daemon.pace import Pacer
+from objstore.core.wire.fragments import Fragment
 from objstore.replication.objects.ssync_sender import BLOCK_BYTES, SsyncPartition
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine, StoredPartition
 from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica
-from objstore.wire.fragments import Fragment
 
 _log = logging.getLogger("objstore.replication")
 SMALL_BODY_BYTES = 1 << 16

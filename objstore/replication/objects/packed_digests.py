@@ -1,5 +1,5 @@
 """Compares many partitions of a drive with their other replicas, by digests that need no suffix hashes
-(wire/replication/summaries.py).
+(core/wire/replication/summaries.py).
 
 The replicas are not summarised at the same instant, so a client's write in between makes a partition look different.
 Partitions that differ are therefore compared again. Each round is shorter than the one before, and meets fewer writes.
@@ -9,15 +9,15 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from objstore.backend.peers.failure import NodeFailure
 from objstore.core.errors import DomainError
-from objstore.peers.failure import NodeFailure
+from objstore.core.wire.replication.summaries import PartitionSummary
 from objstore.replication.objects import digest_exchange
 from objstore.replication.objects.digest_exchange import MatchingPartition, matching_partitions
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 from objstore.storage.engine import Engine
 from objstore.storage.packing import EMPTY_DIGEST
-from objstore.wire.replication.summaries import PartitionSummary
 
 ROUNDS = 4
 """The number of times that a partition may differ before the difference is believed."""

@@ -1,4 +1,4 @@
-"""The sending side of an SSYNC session with records (wire/replication/records.py), for the packed objects of many
+"""The sending side of an SSYNC session with records (core/wire/replication/records.py), for the packed objects of many
 partitions.
 
 The requested objects are read in the order of their positions on the drive, a frame at a time. The next frame is read
@@ -8,11 +8,15 @@ while the peer stores the previous one. As in any session (ssync_sender.py), a c
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from objstore.backend.peers.duplex import DuplexRequest, open_duplex
+from objstore.backend.peers.failure import NodeFailure, name_of
 from objstore.core.errors import DeviceUnavailable
+from objstore.core.wire.replication import records, ssync
+from objstore.core.wire.replication.records import ReplicatedRecord
+from objstore.core.wire.replication.ssync import BadLine, WantedParts
+from objstore.core.wire.request import of_policy
 from objstore.http.client.errors import PeerError
 from objstore.http.status import HTTPStatus
-from objstore.peers.duplex import DuplexRequest, open_duplex
-from objstore.peers.failure import NodeFailure, name_of
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.ssync_sender import (
     CorruptBody,
@@ -28,10 +32,6 @@ from objstore.replication.objects.ssync_sender import (
 from objstore.ring.model import ReplicaLocation
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica
-from objstore.wire.replication import records, ssync
-from objstore.wire.replication.records import ReplicatedRecord
-from objstore.wire.replication.ssync import BadLine, WantedParts
-from objstore.wire.request import of_policy
 
 BUSY = HTTPStatus.TOO_MANY_REQUESTS
 """The status of the failure that stands for :BUSY:."""

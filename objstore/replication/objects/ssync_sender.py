@@ -9,18 +9,18 @@ from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
+from objstore.backend.peers.duplex import DuplexRequest, open_duplex
+from objstore.backend.peers.exchange import BackendCaller
+from objstore.backend.peers.failure import NodeFailure
 from objstore.core.errors import DeviceUnavailable
+from objstore.core.wire.replication import ssync
+from objstore.core.wire.replication.ssync import BadLine, Offer, Purpose, WantedParts, encode_head
+from objstore.core.wire.request import of_policy
 from objstore.http.client.errors import BadResponse, PeerError
-from objstore.peers.duplex import DuplexRequest, open_duplex
-from objstore.peers.exchange import BackendCaller
-from objstore.peers.failure import NodeFailure
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import EMPTY, crc32c, parse_crc
 from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER
 from objstore.storage.replicas import ObjectReplica, OpenReplica
-from objstore.wire.replication import ssync
-from objstore.wire.replication.ssync import BadLine, Offer, Purpose, WantedParts, encode_head
-from objstore.wire.request import of_policy
 
 BLOCK_BYTES = 1 << 20
 

@@ -2,7 +2,8 @@
 
 Engines and brokers write through these methods instead of calling `os`, so that a test can record each operation, fail
 it with ENOSPC or EIO, or stop between two operations. Paths are str and descriptors are int. OSError is passed on
-unchanged. There are exceptions: SQLite writes its own files, and db/pending/ opens and creates its files with os.open.
+unchanged. There are exceptions: SQLite writes its own files, and storage/db/pending/ opens and creates its files with
+os.open.
 
 A method with `durable` in its name also syncs the directory, because a rename alone can be lost in a power failure.
 """

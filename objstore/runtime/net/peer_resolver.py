@@ -2,8 +2,8 @@
 
 Every new connection starts a lookup, so a node is found at its new address as soon as DNS knows it. If the lookup is
 slow or DNS is unavailable, the previous addresses are used. That is safe for peers only: a storage server refuses a
-request that is meant for another one (wire/identity.py). One lookup runs for each name at a time, so the name of a node
-that is down cannot occupy all threads.
+request that is meant for another one (core/wire/identity.py). One lookup runs for each name at a time, so the name of a
+node that is down cannot occupy all threads.
 """
 
 import _socket

@@ -34,7 +34,7 @@ class Priority:
 
 BACKGROUND = Priority(5, BEST_EFFORT, 6)
 """The default for daemons. On a busy CPU, servers get three times as much time as daemons (the kernel's weights are
-1024 and 335). The systemd units of the daemons use the same values (config/units.py)."""
+1024 and 335). The systemd units of the daemons use the same values (runtime/config/units.py)."""
 
 
 def background(configured: Sequence[Priority], niceness: int) -> Priority:

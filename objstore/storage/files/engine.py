@@ -9,6 +9,9 @@ from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import PowerMismatch, Promised, StagedBodyMissing
 from objstore.core.part_power import PowerState, partition_at
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.fragments import CommitResult, Fragment
+from objstore.core.wire.staging import StagedBody
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import Devices, FreeSpaceTracker, Reserve
@@ -49,9 +52,6 @@ from objstore.storage.quarantine import move_to_quarantine
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, meta_name, tombstone_name
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.fragments import CommitResult, Fragment
-from objstore.wire.staging import StagedBody
 
 
 class DiskEngine:

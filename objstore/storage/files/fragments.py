@@ -12,6 +12,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import CommitResult
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
@@ -23,7 +24,6 @@ from objstore.storage.files.writer import OtherRecords
 from objstore.storage.fragments import commit_result, is_committed, unmarked
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.resolve import LiveSet, committed_name, overflow_owner, resolve
-from objstore.wire.fragments import CommitResult
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,6 +27,7 @@ from contextlib import AbstractContextManager
 from objstore.core import pickles
 from objstore.core.change_tokens import UNSTABLE
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import join_digest, split_digest
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.change_tokens import change_token_of
 from objstore.runtime.disk.fs import Fs
@@ -34,7 +35,6 @@ from objstore.storage.address import is_suffix
 from objstore.storage.files.cleanup import clean
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.resolve import suffix_hash
-from objstore.wire.fragments import join_digest, split_digest
 
 PICKLE, INVALID, LOCK = "hashes.pkl", "hashes.invalid", ".lock"
 LOCK_TIMEOUT_S = 10.0

@@ -1,4 +1,4 @@
-"""Bodies that wait on a drive for the writes that name them (wire/staging.py).
+"""Bodies that wait on a drive for the writes that name them (core/wire/staging.py).
 
 A body is received into an anonymous file. When it is complete, it gets a name in tmp[-N], through which every worker of
 the server can reach it, and a second file there holds its block checksums. Neither name is durable.
@@ -11,6 +11,7 @@ import os
 from collections.abc import Callable
 from types import TracebackType
 
+from objstore.core.wire.staging import StagedBody
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.block_checksums import BlockChecksums
@@ -18,7 +19,6 @@ from objstore.storage.engine import Writer, WriteSettings
 from objstore.storage.files.writer import AnonymousFile, DiskWriter
 from objstore.storage.promises import BootTime
 from objstore.storage.reclaim import CleaningRules
-from objstore.wire.staging import StagedBody
 
 _CHECKSUMS = ".blocks"
 _COPY_BYTES = 1 << 20

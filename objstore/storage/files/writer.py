@@ -26,6 +26,8 @@ from typing import Self
 
 from objstore.core.errors import Conflict
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.fragments import Fragment
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
@@ -43,8 +45,6 @@ from objstore.storage.files.reader import live_in
 from objstore.storage.promises import BootTime, WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.resolve import LiveSet, data_name, overflow_name, overflow_owner, resolve
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.fragments import Fragment
 
 PREALLOCATE_FROM_BYTES = 1 << 16
 """A smaller body is written with one call, which allocates its blocks itself."""

@@ -10,6 +10,10 @@ from objstore.core.errors import Conflict, Corrupt, NameCollision, Promised, Sta
 from objstore.core.hashing import suffix_of
 from objstore.core.part_power import PowerState
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
+from objstore.core.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.core.wire.entries import EntryPage, KeyHead
+from objstore.core.wire.fragments import CommitResult, Fragment
+from objstore.core.wire.staging import StagedBody
 from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
@@ -50,10 +54,6 @@ from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, no_horizon, r
 from objstore.storage.replicas import DamagedObject, ScrubResult
 from objstore.storage.resolve import LiveSet, committed_name, data_name, meta_name, suffix_hash, tombstone_name
 from objstore.storage.separate_writes import SeparateWrites
-from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
-from objstore.wire.entries import EntryPage, KeyHead
-from objstore.wire.fragments import CommitResult, Fragment
-from objstore.wire.staging import StagedBody
 
 _NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
 

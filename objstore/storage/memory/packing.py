@@ -6,13 +6,13 @@ from dataclasses import dataclass
 from hashlib import blake2b
 
 from objstore.core.policy import PACKED_BYTES_MAX
+from objstore.core.wire.replication.records import ReplicatedRecord
 from objstore.runtime.checksum import crc32c, parse_crc
 from objstore.storage.engine import CRC_HEADER
 from objstore.storage.fragments import parts_to_verify
 from objstore.storage.memory.stored_partition import MemoryPartition
 from objstore.storage.packing import DIGEST_BYTES, records_of, without_indexes
 from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica, ScrubResult
-from objstore.wire.replication.records import ReplicatedRecord
 
 
 @dataclass(frozen=True, slots=True)

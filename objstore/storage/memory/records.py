@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from objstore.core.wire.fragments import Fragment
 from objstore.storage import metadata_merge
 from objstore.storage.address import ObjectAddress
 from objstore.storage.body import BodyInMemory
@@ -9,7 +10,6 @@ from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CONTENT_TYPE_T
 from objstore.storage.fragments import Wanted, focused, fragment_in
 from objstore.storage.replicas import DamagedObject, OpenReplica, times_of
 from objstore.storage.resolve import LiveSet, ObjectFile, resolve
-from objstore.wire.fragments import Fragment
 
 
 @dataclass(slots=True)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from objstore.core.hashing import suffix_of
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import Fragment
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
@@ -16,7 +17,6 @@ from objstore.storage.memory.drive import MemoryDrive
 from objstore.storage.memory.records import MemoryObject
 from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectReplica, OpenReplica, replica_of
 from objstore.storage.resolve import LiveSet, resolve
-from objstore.wire.fragments import Fragment
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,9 @@ from typing import Any
 
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.core.wire.entries import KeyHead
+from objstore.core.wire.fragments import CommitResult, Fragment
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import disk_errors
 from objstore.storage import keys
@@ -43,9 +46,6 @@ from objstore.storage.resolve import (
     resolve,
     tombstone_name,
 )
-from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
-from objstore.wire.entries import KeyHead
-from objstore.wire.fragments import CommitResult, Fragment
 
 _NEVER_WRITTEN = Absent()
 _NO_METADATA = encode_metadata("", {})

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from hashlib import blake2b
 
 from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.core.wire.fragments import HAS_MARKER
+from objstore.core.wire.replication.records import ReplicatedRecord
 from objstore.runtime.disk import presence
 from objstore.storage.address import is_suffix
 from objstore.storage.files import removal
@@ -24,8 +26,6 @@ from objstore.storage.packing import DIGEST_BYTES, RecordSize, records_of, witho
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import DamagedObject, ObjectReplica, ScrubResult, replica_of
 from objstore.storage.resolve import DATA, resolve
-from objstore.wire.fragments import HAS_MARKER
-from objstore.wire.replication.records import ReplicatedRecord
 
 NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
 _DIGESTS_AT_ONCE, _SUFFIXES_AT_ONCE = 128, 32

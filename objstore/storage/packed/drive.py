@@ -11,6 +11,7 @@ from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NameCo
 from objstore.core.hashing import HashSecrets
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import CommitResult, Fragment
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.bad_blocks import read_around
@@ -32,7 +33,6 @@ from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, n
 from objstore.storage.packed.view import LogView
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import DURABLE, META, LiveSet, ObjectFile, overflow_owner
-from objstore.wire.fragments import CommitResult, Fragment
 
 
 class PolicyDrive:

@@ -5,6 +5,7 @@ from functools import partial
 
 from objstore.core.entries import key_of
 from objstore.core.hashing import HashSecrets
+from objstore.core.wire.entries import EntryPage
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.storage import keys
 from objstore.storage.address import ObjectAddress
@@ -14,7 +15,6 @@ from objstore.storage.packed.keys import DriveKey, consistently
 from objstore.storage.packed.log import Log, Transaction
 from objstore.storage.packed.view import LogView
 from objstore.storage.promises import Promise, WriteAdmission
-from objstore.wire.entries import EntryPage
 
 
 class DriveKeys:

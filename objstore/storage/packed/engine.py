@@ -10,6 +10,10 @@ from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.part_power import PowerState
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.core.wire.entries import EntryPage, KeyHead
+from objstore.core.wire.fragments import CommitResult, Fragment
+from objstore.core.wire.staging import StagedBody
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.change_tokens import missing_directory_token
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
@@ -46,10 +50,6 @@ from objstore.storage.promises import Promise, WriteAdmission, unresolved_promis
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, no_horizon
 from objstore.storage.replicas import ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
-from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
-from objstore.wire.entries import EntryPage, KeyHead
-from objstore.wire.fragments import CommitResult, Fragment
-from objstore.wire.staging import StagedBody
 
 
 class PackedEngine:

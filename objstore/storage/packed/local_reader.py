@@ -8,6 +8,7 @@ from functools import partial
 
 from objstore.core.entries import null_position
 from objstore.core.hashing import WHOLE_KEY_TICKS, entry_digest, entry_ticks
+from objstore.core.wire.entries import KeyHead
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.fs import Fs
@@ -29,7 +30,6 @@ from objstore.storage.packed.view import ClosedView, LogView, Outdated
 from objstore.storage.packed.volumes import Descriptor, UnknownVersion
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import LiveSet, resolve
-from objstore.wire.entries import KeyHead
 
 _FIRST_ROWS = 2
 

@@ -10,6 +10,7 @@ from functools import partial
 from typing import NamedTuple
 
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import Fragment
 from objstore.runtime.disk.fs import Fs
 from objstore.storage import metadata_merge
 from objstore.storage.address import ObjectAddress
@@ -35,7 +36,6 @@ from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, committed_in
 from objstore.storage.packed.view import LogView
 from objstore.storage.replicas import DamagedObject, NameMismatch, OpenReplica, times_of
 from objstore.storage.resolve import LiveSet, ObjectFile, resolve
-from objstore.wire.fragments import Fragment
 
 _ATTEMPTS = MAX_LISTINGS * 2
 

@@ -3,12 +3,12 @@
 from objstore.core.errors import Promised
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_part_path
+from objstore.core.wire.consistency.promise import UnresolvedPromise
 from objstore.storage.address import ObjectAddress
 from objstore.storage.packed.log import Transaction
 from objstore.storage.packed.promise_files import EARLIER, LAST, PromiseFiles, slot_of
 from objstore.storage.packed.rows import NAME_BYTES_MAX
 from objstore.storage.promises import BootTime, Promise, unresolved_promises
-from objstore.wire.consistency.promise import UnresolvedPromise
 
 
 class PromiseChanges:

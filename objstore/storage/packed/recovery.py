@@ -13,8 +13,8 @@ only compares the sizes of the volumes with the manifest and the head, and reads
     head, or a head that its witness contradicts
 
 The last case may have lost acknowledged writes of unknown objects, so the drive must not count in quorums until the
-other replicas have backfilled it (consistency/sync_state.py). It is marked before the evidence is removed. A damage
-marker tells the backfill why (storage/losses.py).
+other replicas have backfilled it (backend/consistency/sync_state.py). It is marked before the evidence is removed. A
+damage marker tells the backfill why (storage/losses.py).
 
 A rebuild proceeds in steps, each of which moves the checkpoint. Any process can take the next step, also after a crash.
 """

@@ -8,6 +8,7 @@ from functools import partial
 from objstore.core.errors import LockTimeout
 from objstore.core.part_power import partition_at
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import Fragment
 from objstore.runtime.disk import presence
 from objstore.storage.address import is_suffix
 from objstore.storage.engine import Absent, StoredObject
@@ -22,7 +23,6 @@ from objstore.storage.packed.rows import ENTRY, names_of
 from objstore.storage.packed.small_files import SmallFiles
 from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectReplica, OpenReplica, replica_of
 from objstore.storage.resolve import LiveSet, resolve
-from objstore.wire.fragments import Fragment
 
 
 class PackedPartition:

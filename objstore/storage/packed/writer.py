@@ -6,14 +6,14 @@ from types import TracebackType
 from typing import Self
 
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.fragments import Fragment
 from objstore.runtime.checksum import crc32c
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine, Writer
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.resolve import data_name
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.fragments import Fragment
 
 
 class PackedWriter:

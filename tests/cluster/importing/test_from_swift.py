@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from objstore.middleware.signed.tempurl_signature import signed_query
+from objstore.proxy.middleware.signed.tempurl_signature import signed_query
 from tests.functional.api import Swift
 from tests.support.cluster import objstore, until
 from tests.support.importing import KEY, NEW, OLD, VERSIONING, Importer, history, ok, put_setting, s3_client

@@ -4,9 +4,9 @@ import pytest
 
 from objstore.account.app import make_app
 from objstore.account.settings import AccountServerSettings
-from objstore.config.cluster import Cluster
 from objstore.core.limits import Limits
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import Cluster
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.wsgi import call
 

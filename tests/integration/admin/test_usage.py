@@ -12,8 +12,8 @@ from objstore.admin.usage import cluster_usage
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.recovery import restore
 from objstore.cluster.state import members
-from objstore.db.usage_ledger import UsageLedger
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.db.usage_ledger import UsageLedger
 from tests.support.cluster import objstore
 from tests.support.members import make_member, make_members
 

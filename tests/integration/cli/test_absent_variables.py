@@ -7,6 +7,7 @@ import pytest
 
 from objstore.admin.configuration.catalog import NodeCatalog
 from objstore.admin.configuration.ini_edits import IniDraft
+from objstore.admin.node.drive_keeper import directory_secrets
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.user_file import UserFile
 from objstore.cli.cluster.options import derived_secret
@@ -16,9 +17,8 @@ from objstore.cli.terminal import Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation import secret
 from objstore.cluster.local.servers import scan_servers
-from objstore.config.cluster import load_cluster
-from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key
-from objstore.node.drive_keeper import directory_secrets
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair, cluster_key
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from tests.support.certificates import make_authority
 from tests.support.cluster import objstore

@@ -17,12 +17,12 @@ from objstore.client.login import ExistingToken, KeystoneV3, PasswordV1
 from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob, TransferProgress
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.http.wsgi.environ import INFO
-from objstore.middleware.signed.formpost import Formpost, FormpostSettings
+from objstore.proxy.middleware.signed.formpost import Formpost, FormpostSettings
 from tests.functional.everyday import Terminal as Screen
 from tests.support.cluster import objstore
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import send
-from tests.unit.middleware.signed.test_formpost import Slow, Store, encoded
+from tests.unit.proxy.middleware.signed.test_formpost import Slow, Store, encoded
 
 KEYSTONE = {"OS_AUTH_URL": "http://id/v3", "OS_USERNAME": "u", "OS_PASSWORD": "p", "OS_PROJECT_NAME": "q"}
 TEMPAUTH = {"ST_AUTH": "http://h/auth", "ST_USER": "a:u", "ST_KEY": "k"}

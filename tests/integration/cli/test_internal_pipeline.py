@@ -2,9 +2,9 @@
 
 import pytest
 
-from objstore.config.errors import ConfigError
-from objstore.config.inifile import read_ini
-from objstore.node.assembly import internal_pipeline
+from objstore.admin.node.assembly import internal_pipeline
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.inifile import read_ini
 from tests.support.storage_nodes import StorageNodes
 
 ENCRYPTING = """

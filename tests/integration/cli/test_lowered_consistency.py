@@ -9,9 +9,9 @@ from objstore.admin.configuration import consistency_rules
 from objstore.admin.reports.stored_totals import local_drives
 from objstore.admin.versioned_buckets import BucketWithEntries, ConsistencyNeeded
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.cluster import load_cluster
-from objstore.config.site import ACTIVE, SitePairing
 from objstore.core.object_lock import BUCKET_LOCK
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.site import ACTIVE, SitePairing
 from tests.support.cluster import objstore
 
 

@@ -5,14 +5,14 @@ import dataclasses
 
 import pytest
 
+from objstore.admin.node.assembly import build, complete_pipeline
 from objstore.cluster.local.identity import identity_of
-from objstore.config.cluster import load_cluster
-from objstore.config.inifile import IniEntry, read_ini
-from objstore.config.report import pipeline
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.client.pool import ConnectionPool
-from objstore.middleware.pipeline import MANDATORY, canonical
-from objstore.node.assembly import build, complete_pipeline
+from objstore.proxy.middleware.pipeline import MANDATORY, canonical
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.inifile import IniEntry, read_ini
+from objstore.runtime.config.report import pipeline
 from tests.support.cluster import Cluster
 from tests.support.pipeline import send
 from tests.support.wsgi import MemoryBody

@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from objstore.admin import policies
+from objstore.backend.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.cluster.agent.admission import Applicant
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation.founding import found_cluster
@@ -18,12 +19,11 @@ from objstore.cluster.rebalance.new_policy import create_policy
 from objstore.cluster.setup.drives import prepare_drives
 from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan
 from objstore.cluster.trust import certificate
-from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.core.disks import DriveDisks
 from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load, save
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from tests.support.cluster import objstore
 from tests.support.ring_holder import make_builder

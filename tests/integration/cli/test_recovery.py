@@ -8,6 +8,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from objstore.admin.node import drive_keeper
+from objstore.admin.node.drive_keeper import DriveKeeper
+from objstore.backend.consistency.sync_state import SyncStateStore
 from objstore.cli.cluster import recovery
 from objstore.cli.cluster.credentials import main_user, pairs_of
 from objstore.cli.cluster.options import owner_key
@@ -20,13 +23,10 @@ from objstore.cluster.recovery.drive_places import node_places
 from objstore.cluster.recovery.etc_files import BeingChanged
 from objstore.cluster.recovery.recovery_key import read_recovery_key
 from objstore.cluster.recovery.sealed_copy import read_copy
-from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import SyncStateStore
-from objstore.node import drive_keeper
-from objstore.node.drive_keeper import DriveKeeper
 from objstore.ring.identity.drive_label import COPY_PATH
 from objstore.runtime import polling
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
 from tests.support.cluster import PATIENCE_S, objstore

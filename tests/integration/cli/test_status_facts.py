@@ -14,6 +14,8 @@ import pytest
 from objstore.admin.fan_out import NodeResponses
 from objstore.admin.reports.cluster_report import merge_reports
 from objstore.admin.reports.node_report import node_report
+from objstore.backend.consistency.sync_state import SyncState, SyncStateStore, mark_stale
+from objstore.backend.daemon import recon
 from objstore.cli.cluster.status import EXIT_CODES, _reason_lines, format_daemon_row, watch
 from objstore.cli.cluster.status_summary import headline, inventory_lines
 from objstore.cluster.directory import ClusterDirectory
@@ -32,8 +34,6 @@ from objstore.cluster.health.rules import (
 from objstore.cluster.status import collect
 from objstore.cluster.status.collect import daemon_snapshot, gather
 from objstore.cluster.status.report import Status, cluster_status
-from objstore.consistency.sync_state import SyncState, SyncStateStore, mark_stale
-from objstore.daemon import recon
 from objstore.ring.identity import drive_label
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_with_timeout

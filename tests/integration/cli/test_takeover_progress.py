@@ -8,12 +8,12 @@ from contextlib import closing
 
 import pytest
 
+from objstore.admin.node.interim_server import interim_server
 from objstore.cli.importing.display import ImportDisplay
 from objstore.cli.importing.overall import OverallProgress
 from objstore.cli.minio.copying import TakeoverRun, tls_context
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.client.transfer.workers import TransferProgress
-from objstore.node.interim_server import interim_server
 from objstore.runtime.net.listen import is_free, listen
 from tests.support.clock import SimClock
 from tests.support.ports import PortBlock

@@ -7,7 +7,7 @@ from objstore.cluster.local import console_origins
 from objstore.cluster.local.servers import read_servers
 from objstore.cluster.setup import console_file, drives, first_node
 from objstore.cluster.setup.init import InitPlan, initialise
-from objstore.config.inifile import read_ini
+from objstore.runtime.config.inifile import read_ini
 from objstore.runtime.disk.fs import Fs
 from tests.support.ports import PortBlock
 

@@ -5,6 +5,8 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.backend.consistency.sync_state import NONE, SyncState, SyncStateStore
+from objstore.backend.daemon.reconstruction_report import ReconstructionReport
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation.opening import commit_opening, finish_opening, plan_opening
 from objstore.cluster.local import rsyncd
@@ -19,10 +21,8 @@ from objstore.cluster.setup.init import InitPlan, PolicyPlan, initialise
 from objstore.cluster.state import members
 from objstore.cluster.status.machines import machine_lines
 from objstore.cluster.status.policies import policy_status
-from objstore.consistency.sync_state import NONE, SyncState, SyncStateStore
 from objstore.core.policy import ErasureScheme
 from objstore.core.traffic import TrafficMode
-from objstore.daemon.reconstruction_report import ReconstructionReport
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs

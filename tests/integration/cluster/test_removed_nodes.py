@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.admin.node.key_follower import _fetch_without_agent
 from objstore.cluster.agent import key_catch_up, key_rotation, service
 from objstore.cluster.agent.join import JoinError
 from objstore.cluster.agent.key_catch_up import NotAMember
@@ -32,7 +33,6 @@ from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.cluster.trust.rsync_access import SECRETS_FILE, write_access
 from objstore.core.errors import DomainError
-from objstore.node.key_follower import _fetch_without_agent
 from objstore.replication.rsync_login import credentials
 from objstore.ring.formats.ring_file import load
 from objstore.ring.heirs import is_heir

@@ -5,13 +5,13 @@ import time
 
 import pytest
 
+from objstore.backend.consistency.sync_state import SyncState, SyncStateStore
 from objstore.client.errors import ChannelError
 from objstore.cluster.agent import rollback
 from objstore.cluster.agent.rpc import AgentRefused, AgentRpc, peer_of
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.local.servers import recon_directories, scan_servers
 from objstore.cluster.trust.cluster_key import ClusterKeyStore
-from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents

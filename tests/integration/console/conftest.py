@@ -5,9 +5,9 @@ import json
 import pytest
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.inifile import read_ini
-from objstore.config.loader import load_filters
 from objstore.console.app import app_factory
+from objstore.runtime.config.inifile import read_ini
+from objstore.runtime.config.loader import load_filters
 from tests.support.cluster import objstore
 from tests.support.wsgi import call
 

@@ -7,14 +7,14 @@ import pytest
 
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.operations import LocalUsers
-from objstore.config.inifile import read_ini
-from objstore.config.loader import load_filters
 from objstore.console.app import app_factory
 from objstore.console.password_transport import password_transport
 from objstore.http.server.gateways import GATEWAY_ADDRESS
 from objstore.http.wsgi.environ import REMOTE_USER
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
-from objstore.proxy.app import app_factory as proxy_factory
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.server.app import app_factory as proxy_factory
+from objstore.runtime.config.inifile import read_ini
+from objstore.runtime.config.loader import load_filters
 from objstore.runtime.disk.fs import Fs
 from tests.support.console_login import login_headers
 from tests.support.wsgi import call

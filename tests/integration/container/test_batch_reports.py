@@ -4,19 +4,19 @@ import contextlib
 
 import pytest
 
+from objstore.backend.daemon.pass_ import PassScope
+from objstore.backend.peers.account_rows import AccountRows
+from objstore.backend.peers.node_client import NodeClient, Timeouts
 from objstore.container.batch_reports import BatchReports
 from objstore.container.passes.update.daemon import ContainerUpdater
 from objstore.container.report_state import is_in_doubt, needs_report
 from objstore.container.reporter import CountReporter
 from objstore.core.errors import BadRequest
 from objstore.core.names import BackendPath
-from objstore.daemon.pass_ import PassScope
-from objstore.db.container.broker import ContainerBroker
-from objstore.peers.account_rows import AccountRows
-from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.core.wire import account_update
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
-from objstore.wire import account_update
+from objstore.storage.db.container.broker import ContainerBroker
 from tests.support.database_replicas import ACCOUNT, Replicas
 from tests.support.databases import LOGGER, NOW, container_databases, row
 from tests.support.passes import make_runner

@@ -6,14 +6,14 @@ from urllib.parse import urlencode
 
 import pytest
 
+from objstore.backend.peers.direct_client import DirectClient
 from objstore.core.entries import key_of
 from objstore.core.listing import Selection
-from objstore.peers.direct_client import DirectClient
+from objstore.core.wire import container_info
+from objstore.core.wire.consistency.times import SPREAD
+from objstore.core.wire.shard_range import WANTS_ROWS
+from objstore.core.wire.shard_routes import ShardRoutes
 from objstore.runtime import green
-from objstore.wire import container_info
-from objstore.wire.consistency.times import SPREAD
-from objstore.wire.shard_range import WANTS_ROWS
-from objstore.wire.shard_routes import ShardRoutes
 from tests.support.database_replicas import Replicas
 from tests.support.databases import NOW, row
 from tests.support.entry_rows import expected_page, live_rows, marker, removal, shown_rows, version

@@ -5,11 +5,11 @@ import time
 
 import pytest
 
-from objstore.config.cluster import Cluster
 from objstore.container.app import make_app
 from objstore.container.settings import ContainerServerSettings
 from objstore.core.limits import Limits
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import Cluster
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.wsgi import call
 

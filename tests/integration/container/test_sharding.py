@@ -8,6 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from objstore.backend.daemon.pass_ import DEFERRED, FAILURES, PassScope
+from objstore.backend.peers.account_rows import AccountRows
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.shards import ShardingFailed
 from objstore.container import shard_copy
 from objstore.container.batch_reports import BatchReports
 from objstore.container.passes.replicate import ContainerReplicationHooks
@@ -17,23 +21,19 @@ from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.listing import Selection
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import DEFERRED, FAILURES, PassScope
-from objstore.db import file_copy, live_copy
-from objstore.db.connection import connect
-from objstore.db.container import retired, survey
-from objstore.db.location import CONTAINERS
-from objstore.db.maintenance.audit import DatabaseAuditResult, audit
+from objstore.core.wire import container_info, shard_range, sharding
+from objstore.core.wire.consistency import backfill
+from objstore.core.wire.consistency.times import DIGEST, TIMES
+from objstore.core.wire.shard_range import ShardRange, ShardState
 from objstore.http.client.pool import ConnectionPool
-from objstore.peers.account_rows import AccountRows
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.shards import ShardingFailed
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
 from objstore.runtime.disk.devices import Devices
-from objstore.wire import container_info, shard_range, sharding
-from objstore.wire.consistency import backfill
-from objstore.wire.consistency.times import DIGEST, TIMES
-from objstore.wire.shard_range import ShardRange, ShardState
+from objstore.storage.db import file_copy, live_copy
+from objstore.storage.db.connection import connect
+from objstore.storage.db.container import retired, survey
+from objstore.storage.db.location import CONTAINERS
+from objstore.storage.db.maintenance.audit import DatabaseAuditResult, audit
 from tests.support.damaged_nodes import damage_database
 from tests.support.database_replicas import Replicas, run_pass
 from tests.support.identities import KEYED

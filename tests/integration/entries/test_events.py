@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from tests.integration.container.passes.notify.test_delivery import kill_at_confirmation
+from tests.integration.jobs.notify.test_delivery import kill_at_confirmation
 from tests.support.events import EventWorld
 from tests.support.s3_uploads import ACCOUNT
 

@@ -5,10 +5,10 @@ import json
 
 import pytest
 
+from objstore.backend.daemon.pass_ import EVERYTHING
 from objstore.cli.tools import container_deleter
-from objstore.daemon.pass_ import EVERYTHING
 from objstore.runtime.clock import SystemClock
-from tests.integration.object.passes.test_expire import Expiry
+from tests.integration.jobs.expire.test_expire import Expiry
 from tests.support.s3_uploads import ACCOUNT
 from tests.support.storage_nodes import StorageNodes
 

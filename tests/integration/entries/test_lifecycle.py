@@ -2,12 +2,12 @@
 
 import pytest
 
-from objstore.container.passes.lifecycle.candidate import StoredBucket
 from objstore.core.entries import entry_id, entry_name
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.moves import MOVES
-from objstore.proxy.handlers.stub_bodies import ClassBodies
-from objstore.proxy.mover import body_owners
+from objstore.jobs.lifecycle.candidate import StoredBucket
+from objstore.proxy.server.handlers.stub_bodies import ClassBodies
+from objstore.proxy.server.mover import body_owners
 from tests.support.lifecycle import LONE_MARKERS, noncurrent, rule
 from tests.support.s3_uploads import ACCOUNT
 from tests.support.storage_classes import ANY_SIZE, COLD, move, move_noncurrent

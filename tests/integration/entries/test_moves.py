@@ -6,7 +6,7 @@ import pytest
 
 from objstore.core.entries import entry_name
 from objstore.core.timestamp import Timestamp
-from objstore.proxy.entries.reads import KeyReader
+from objstore.proxy.server.entries.reads import KeyReader
 from tests.support.moves import MoveWorld
 from tests.support.s3_uploads import ACCOUNT
 

@@ -9,9 +9,9 @@ import pytest
 from objstore.cli.tools import get_nodes
 from objstore.core.entries import entry_name
 from objstore.core.timestamp import Timestamp
-from objstore.proxy.handlers.stub_bodies import ClassBodies
-from tests.integration.account.passes import test_reap
+from objstore.proxy.server.handlers.stub_bodies import ClassBodies
 from tests.integration.container.passes.test_reconcile import Misplacement
+from tests.integration.jobs.reap import test_reap
 from tests.support.cluster import objstore
 from tests.support.linked_buckets import LinkedBucket
 from tests.support.object_filters import fails

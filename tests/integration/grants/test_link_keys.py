@@ -6,8 +6,8 @@ import time
 import pytest
 
 from objstore.core.signatures import Signature
-from objstore.middleware.signed.form_parser import signed_message
-from objstore.middleware.signed.tempurl_signature import signed_query
+from objstore.proxy.middleware.signed.form_parser import signed_message
+from objstore.proxy.middleware.signed.tempurl_signature import signed_query
 from tests.support.changing_users import OWNER
 from tests.support.iam import deny, new_name, policy
 

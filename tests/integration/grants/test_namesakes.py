@@ -8,8 +8,8 @@ import pytest
 from objstore.admin import journal
 from objstore.admin.users.operations import LocalUsers
 from objstore.admin.users.user_file import UserError
-from objstore.authz.iam.service import IdentitiesUnavailable
-from objstore.middleware.auth.tempauth.users import option_for
+from objstore.proxy.authz.iam.service import IdentitiesUnavailable
+from objstore.proxy.middleware.auth.tempauth.users import option_for
 from tests.s3.signing import Signer
 from tests.support.changing_users import OWNER
 from tests.support.iam import Iam, allow, new_name, policy, trusting

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from objstore.object_layer.replicas.headers import attribute_headers, described, written_headers
+from objstore.proxy.object_layer.replicas.headers import attribute_headers, described, written_headers
 from tests.integration.grants.test_link_keys import Keys
 from tests.support.changing_users import OWNER
 from tests.support.iam import new_name

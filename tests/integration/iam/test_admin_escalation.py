@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from objstore.s3.minio_admin.routes import ROUTES
+from objstore.proxy.s3.minio_admin.routes import ROUTES
 from tests.s3.signing import Signer
 from tests.support.iam import Iam, allow, deny, new_name, policy, trusting
 from tests.support.minio_admin import SECRET, Admin
@@ -195,6 +195,6 @@ def test_a_user_of_the_configuration_cannot_be_taken_over(admin, iam):
 
 @pytest.mark.long
 def test_a_user_without_admin_actions_cannot_fill_the_directory(site, admin, monkeypatch):
-    monkeypatch.setattr("objstore.s3.minio_admin.service_accounts._OWN_MAX", 2)
+    monkeypatch.setattr("objstore.proxy.s3.minio_admin.service_accounts._OWN_MAX", 2)
     own = Admin(site, admin.user())
     assert [own.code("PUT", "add-service-account", {}) for _ in range(3)] == ["", "", "LimitExceeded"]

@@ -5,14 +5,14 @@ import time
 
 import pytest
 
-from objstore.authz.iam.directory import IamAccessKey, IamDirectory, IamIdentity, IamServiceAccount
 from objstore.core.errors import Damaged
 from objstore.http.wsgi.met_damage import met_damage
-from objstore.proxy.identities.cache import LEASE_S
-from objstore.proxy.identities.key_index import CLAIM_S
-from objstore.proxy.register import RegisterUnavailable
+from objstore.proxy.authz.iam.directory import IamAccessKey, IamDirectory, IamIdentity, IamServiceAccount
+from objstore.proxy.s3.iam.query import iso_time
+from objstore.proxy.server.identities.cache import LEASE_S
+from objstore.proxy.server.identities.key_index import CLAIM_S
+from objstore.proxy.server.register import RegisterUnavailable
 from objstore.runtime.concurrency.bounded_map import bounded_map
-from objstore.s3.iam.query import iso_time
 from tests.s3.signing import Signer
 from tests.support.both_apis import USERS, Site
 from tests.support.iam import OWNER, OtherNode, allow, new_name

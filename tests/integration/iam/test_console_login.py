@@ -7,12 +7,12 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
 from objstore.console.app import app_factory
 from objstore.console.openid import setup
 from objstore.http.client.external import ServiceClient
-from objstore.proxy.console_sessions import ConsoleSessions
+from objstore.proxy.server.console_sessions import ConsoleSessions
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
 from tests.integration.iam.test_roles import WEB_IDENTITY, assume
 from tests.support.console_login import login_headers
 from tests.support.iam import FORM, Iam, allow, new_name, trusting

@@ -2,8 +2,8 @@
 
 import json
 
-from objstore.s3.operations import watching
-from tests.integration.s3.test_watching import CHANGES, Listener, eventually
+from objstore.proxy.s3.operations import watching
+from tests.integration.proxy.s3.test_watching import CHANGES, Listener, eventually
 from tests.support.minio_admin import Admin
 
 

@@ -7,10 +7,10 @@ import json
 import pytest
 
 from objstore.core.events.targets import EventTarget
+from objstore.core.wire.event_queue import target_row
 from objstore.http.wsgi.events import EVENTS
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.runtime.clock import SystemClock
-from objstore.wire.event_queue import target_row
 from tests.s3.forms import CONTENT_TYPE, form_body, signed_fields
 from tests.support.both_apis import Site
 from tests.support.events import notification, queue_rule

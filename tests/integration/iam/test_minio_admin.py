@@ -6,7 +6,7 @@ import time
 import pytest
 
 from objstore.http.wsgi import capabilities
-from objstore.s3.minio_admin.endpoint import with_advice
+from objstore.proxy.s3.minio_admin.endpoint import with_advice
 from tests.s3.signing import UNSIGNED, Signer, sha256
 from tests.support.both_apis import HOST, Site
 from tests.support.iam import OWNER, Iam, allow, new_name, policy, trusting
@@ -188,7 +188,9 @@ def test_policies_in_minios_grammar(site, iam):
 
 
 def test_data_usage_counts_the_objects_and_versions_of_the_callers_buckets(site, admin, monkeypatch):
-    monkeypatch.setattr("objstore.s3.minio_admin.data_usage._LISTED_VERSIONS_MAX", 2)  # As if the bucket were large.
+    monkeypatch.setattr(
+        "objstore.proxy.s3.minio_admin.data_usage._LISTED_VERSIONS_MAX", 2
+    )  # As if the bucket were large.
     plain, versioned = site.bucket(), site.bucket()
     for bucket in (plain, versioned):
         site.s3(OWNER, "PUT", f"/{bucket}/old", b"1")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.config.cluster import MinioSwitches
+from objstore.runtime.config.cluster import MinioSwitches
 from tests.integration.iam.test_bucket_listing import listed
 from tests.support.both_apis import Site
 from tests.support.iam import OWNER, Iam, allow, deny, policy

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from objstore.authz.policy.admin_actions import SERVED_ADMIN_ACTIONS
-from objstore.s3.minio_admin.routes import ROUTES
+from objstore.proxy.authz.policy.admin_actions import SERVED_ADMIN_ACTIONS
+from objstore.proxy.s3.minio_admin.routes import ROUTES
 from tests.support.iam import OWNER, allow, deny, policy
 from tests.support.minio_admin import Admin
 from tests.support.minio_policies import ACCEPTED, REFUSED

@@ -2,13 +2,13 @@
 
 import pytest
 
-from objstore.container.passes.notify.addresses import TargetAddress, unseal
+from objstore.cluster.event_targets.addresses import TargetAddress, unseal
 from objstore.core.events.targets import DROP, EventTarget
+from objstore.core.wire.event_queue import target_row
 from objstore.http.wsgi.events import EVENTS
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.minio_bodies import BodyAlgorithm, decrypt_body, encrypt_body
-from objstore.wire.event_queue import target_row
 from tests.support.events import notification, queue_rule
 from tests.support.iam import OWNER, new_name
 from tests.support.minio_admin import Admin

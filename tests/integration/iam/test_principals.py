@@ -5,10 +5,10 @@ from urllib.parse import unquote
 
 import pytest
 
-from objstore.authz.bucket_access import POLICY
-from objstore.authz.iam.directory import IamDirectory, IamIdentity
-from objstore.authz.iam.principal import ExternalUser
 from objstore.core.long_values import split_long_value
+from objstore.proxy.authz.bucket_access import POLICY
+from objstore.proxy.authz.iam.directory import IamDirectory, IamIdentity
+from objstore.proxy.authz.iam.principal import ExternalUser
 from tests.support.both_apis import Site
 from tests.support.iam import Iam, allow, deny, new_name, policy, trusting
 

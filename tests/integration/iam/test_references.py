@@ -291,7 +291,7 @@ def test_a_manifest_is_deleted_without_segments_that_its_writer_may_not_delete(s
     assert static_manifest(store, writer, store.ref, f"{store.folder}key", own).status == 201
     queued = []
     monkeypatch.setattr(
-        "objstore.proxy.filter_services.deferred_deletions.DeferredDeletions.delete_later",
+        "objstore.proxy.server.filter_services.deferred_deletions.DeferredDeletions.delete_later",
         lambda self, environ, account, container, names: queued.extend(f"{container}/{each}" for each in names) or True,
     )
     store.remove(store.ref, query)

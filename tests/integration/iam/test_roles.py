@@ -5,7 +5,7 @@ import time
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from objstore.s3.iam.openid import IdTokenRefused, OpenIdVerifier
+from objstore.proxy.s3.iam.openid import IdTokenRefused, OpenIdVerifier
 from tests.support.clock import SimClock
 from tests.support.iam import FORM, Iam, MockIssuer, Result, allow, deny, form, policy, trusting
 
@@ -137,7 +137,7 @@ def test_a_stored_trust_policy_with_a_void_deny_stays_in_force(site, iam, monkey
         *({"Effect": each["Effect"], "Action": each["Action"], "Principal": {"AWS": "main"}} for each in statements)
     )
     with monkeypatch.context() as earlier_release:
-        earlier_release.setattr("objstore.authz.policy.identity_policy.check_effective", lambda *_: None)
+        earlier_release.setattr("objstore.proxy.authz.policy.identity_policy.check_effective", lambda *_: None)
         arn = iam.role(text)
     assert iam.sts("AssumeRole", RoleArn=arn).status == 200
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from objstore.authz.iam.service import IdentitiesUnavailable
-from objstore.proxy.identities.cache import LEASE_S
+from objstore.proxy.authz.iam.service import IdentitiesUnavailable
+from objstore.proxy.server.identities.cache import LEASE_S
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from tests.s3.signing import Signer
 from tests.support.both_apis import Site

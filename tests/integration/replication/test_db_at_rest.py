@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from objstore.daemon.pass_ import FAILURES, PassReport
-from objstore.db.connection import connect
+from objstore.backend.daemon.pass_ import FAILURES, PassReport
+from objstore.core.wire.replication.change_tokens import CONTENT_TYPE
 from objstore.ring.model import Ring
 from objstore.runtime.disk import change_tokens
-from objstore.wire.replication.change_tokens import CONTENT_TYPE
+from objstore.storage.db.connection import connect
 from tests.support.database_replicas import Replicas, at, rows, run_pass
 from tests.support.databases import NOW
 from tests.support.live_databases import when_unlocked

@@ -6,16 +6,16 @@ from dataclasses import replace
 
 import pytest
 
-from objstore.daemon.database_auditor import DatabaseAuditor
-from objstore.daemon.database_formats import ChecksumUpkeep
-from objstore.daemon.pass_ import EVERYTHING
-from objstore.db.page_checksums import has_checksums
+from objstore.backend.daemon.database_auditor import DatabaseAuditor
+from objstore.backend.daemon.database_formats import ChecksumUpkeep
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.inventory import formats
+from objstore.backend.inventory.formats import PeerConfirmation
 from objstore.http.client.refusals import PeerRefusals
 from objstore.http.wsgi.response import plain
-from objstore.inventory import formats
-from objstore.inventory.formats import PeerConfirmation
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.sql_header import SUSPENDED_ID
+from objstore.storage.db.page_checksums import has_checksums
 from tests.support.database_replicas import LOGGER, Replicas
 from tests.support.databases import row, time_of, without_checksums
 from tests.support.identities import KEYED

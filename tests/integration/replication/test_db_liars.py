@@ -6,12 +6,12 @@ import shutil
 
 import pytest
 
-from objstore.db.replication.outbound import local_state
-from objstore.peers import database_replication
+from objstore.backend.peers import database_replication
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.plan import PeerStatus
 from objstore.replication.databases.sender import DatabaseSender
 from objstore.runtime.disk.sql import Connection
+from objstore.storage.db.replication.outbound import local_state
 from tests.support.backends import POLICIES, SECRETS, container_server
 from tests.support.clock import SimClock
 from tests.support.databases import make_container, row, time_of

@@ -7,17 +7,17 @@ import json
 
 import pytest
 
-from objstore.db.account import broker
-from objstore.db.container import broker as container
-from objstore.db.container import stat_changes
-from objstore.db.container.shards import merge_ranges
-from objstore.db.database import Databases
-from objstore.db.replication.outbound import local_state
-from objstore.peers.database_replication import DatabaseLocation
+from objstore.backend.peers.database_replication import DatabaseLocation
+from objstore.core.wire.shard_range import shard_range_of
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.databases.sender import DatabaseSender, RowLimits
-from objstore.wire.shard_range import shard_range_of
+from objstore.storage.db.account import broker
+from objstore.storage.db.container import broker as container
+from objstore.storage.db.container import stat_changes
+from objstore.storage.db.container.shards import merge_ranges
+from objstore.storage.db.database import Databases
+from objstore.storage.db.replication.outbound import local_state
 from tests.support.backends import POLICIES
 from tests.support.clock import SimClock
 from tests.support.databases import LOGGER, NOW

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from objstore.db.connection import chexor
-from objstore.db.container.shards import merge_ranges, read_ranges
-from objstore.db.file_copy import snapshot
+from objstore.core.wire.shard_range import ShardRange, ShardState
 from objstore.runtime.disk.sql import Connection
-from objstore.wire.shard_range import ShardRange, ShardState
+from objstore.storage.db.connection import chexor
+from objstore.storage.db.container.shards import merge_ranges, read_ranges
+from objstore.storage.db.file_copy import snapshot
 from tests.support.database_replicas import ACCOUNT, Replicas, at, rows
 from tests.support.storage_nodes import StorageNodes
 

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from objstore.daemon.pass_ import FAILURES, PassScope
-from objstore.db.maintenance import reclaim
-from objstore.db.merge import ContainerRow
-from objstore.db.sync_points import sync_point
-from objstore.peers import recent_timeouts
+from objstore.backend.daemon.pass_ import FAILURES, PassScope
+from objstore.backend.peers import recent_timeouts
+from objstore.core.wire.replication import database_summaries
 from objstore.replication.databases import comparison, summaries
 from objstore.runtime.clock import SystemClock
-from objstore.wire.replication import database_summaries
+from objstore.storage.db.maintenance import reclaim
+from objstore.storage.db.merge import ContainerRow
+from objstore.storage.db.sync_points import sync_point
 from tests.support.clock import SimClock
 from tests.support.database_replicas import Replicas, at, rows, run_pass
 from tests.support.passes import make_runner

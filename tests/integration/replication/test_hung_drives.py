@@ -6,13 +6,13 @@ import threading
 
 import pytest
 
-from objstore.daemon import database_auditor
-from objstore.daemon.pass_ import EVERYTHING, FAILURES
-from objstore.db import live_copy, on_disk
-from objstore.db.database import Database
+from objstore.backend.daemon import database_auditor
+from objstore.backend.daemon.pass_ import EVERYTHING, FAILURES
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.core.wire.consistency.times import SPREAD, TO
+from objstore.core.wire.replication.replicate_database import FilePiece
 from objstore.http.client.pool import ConnectionPool
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
-from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.replication import rsync_process
 from objstore.replication.databases import upload
 from objstore.replication.databases.rsync import DatabaseRsync
@@ -23,12 +23,12 @@ from objstore.runtime.disk import drive_health
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.db import live_copy, on_disk
+from objstore.storage.db.database import Database
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.packed.engine import PackedEngine
 from objstore.storage.packed.stored_partition import PackedPartition
-from objstore.wire.consistency.times import SPREAD, TO
-from objstore.wire.replication.replicate_database import FilePiece
 from tests.integration.replication import test_db_at_rest as at_rest
 from tests.integration.replication.databases import test_sender as db_sender
 from tests.support.backends import container_server
@@ -38,9 +38,9 @@ from tests.support.packed import LARGE
 from tests.support.replication import Copies, make_replicator, run_pass
 from tests.support.storage_nodes import StorageNodes
 from tests.support.wsgi import call
-from tests.unit.db.maintenance.test_audit import audited, full_container
 from tests.unit.object import test_ssync as ssync
 from tests.unit.replication.databases import test_receiver as db_rpc
+from tests.unit.storage.db.maintenance.test_audit import audited, full_container
 
 pytestmark = pytest.mark.drive_threads
 containers, nodes = at_rest.containers, at_rest.nodes

@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassScope
+from objstore.backend.daemon.pass_ import EVERYTHING, FAILURES, PassScope
 from objstore.object.passes.replicate import maintenance
 from objstore.object.passes.replicate.maintenance import STEPS, MaintenanceJob
 from objstore.runtime.disk.fs import Fs

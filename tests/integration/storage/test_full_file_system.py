@@ -7,9 +7,9 @@ from contextlib import suppress
 import pytest
 
 from objstore.core.errors import DriveFull
-from objstore.db.database import STALE_READ_WAIT_S
 from objstore.runtime import green
 from objstore.runtime.telemetry.logs import RotatedFile
+from objstore.storage.db.database import STALE_READ_WAIT_S
 from objstore.storage.packed.index import Index, PassiveIndex
 from tests.support.clock import SimClock
 from tests.support.databases import make_container, row

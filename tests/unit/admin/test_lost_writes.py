@@ -6,7 +6,7 @@ from objstore.admin.check.copies import ObjectCopies
 from objstore.admin.check.drives import RingDrive
 from objstore.admin.check.lost_writes import lost_writes
 from objstore.core.policy import Policy
-from objstore.wire.check import DriveHolding
+from objstore.core.wire.check import DriveHolding
 
 
 def name(short):

@@ -11,7 +11,10 @@ from objstore.admin.site.identities import fill_directory, iam_fields
 from objstore.admin.site.ledger import merged, observed, values_of
 from objstore.admin.site.pairing import _refuse_conflicts
 from objstore.admin.site.store import SiteError, SiteReport
-from objstore.authz.iam.directory import (
+from objstore.client import site_messages
+from objstore.core.info import ContainerInfo
+from objstore.core.site import followed_headers
+from objstore.proxy.authz.iam.directory import (
     IamAccessKey,
     IamDirectory,
     IamIdentity,
@@ -19,11 +22,8 @@ from objstore.authz.iam.directory import (
     IamServiceAccount,
     ManagedPolicy,
 )
-from objstore.client import site_messages
-from objstore.config.site import ACTIVE, PAUSED, STANDBY, SitePairing
-from objstore.config.site_roles import SiteRole, role_changes
-from objstore.core.info import ContainerInfo
-from objstore.core.site import followed_headers
+from objstore.runtime.config.site import ACTIVE, PAUSED, STANDBY, SitePairing
+from objstore.runtime.config.site_roles import SiteRole, role_changes
 
 BASE = observed({}, {"a": 1, "b": 1}, 1)
 

@@ -4,8 +4,8 @@ from dataclasses import asdict
 
 import pytest
 
+from objstore.backend.daemon.pass_ import PassReport
 from objstore.cli.daemon import _merge_reports
-from objstore.daemon.pass_ import PassReport
 from objstore.runtime.process.supervisor import CannotStart
 
 FIRST = asdict(PassReport(10.0, 2.0, 3, {"success": 2, "failures": 1}, False))

@@ -14,8 +14,8 @@ from objstore.cli.minio.variables import MinioVariables
 from objstore.cluster.formation.peer_list import PeerListError, parse_peers
 from objstore.cluster.policies.guarantees import scheme_text
 from objstore.core.ellipses import expanded
-from objstore.s3.protocol.cors_rules import default_headers
-from objstore.s3.settings import S3Settings
+from objstore.proxy.s3.protocol.cors_rules import default_headers
+from objstore.proxy.s3.settings import S3Settings
 from tests.support.cluster import objstore
 from tests.support.minio_start import DEFAULT_ROOT, IMAGE
 

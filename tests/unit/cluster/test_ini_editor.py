@@ -8,8 +8,8 @@ from hypothesis import given, reject
 from hypothesis import strategies as st
 
 from objstore.cluster.ini_editor import IniEditor, read_text, write_text
-from objstore.config.errors import ConfigError
-from objstore.config.inifile import read_ini
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.inifile import read_ini
 from objstore.runtime.disk.fs import Fs
 
 PATH = Path("missing/a.conf")

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from objstore.cluster.local.console_origins import READ_BY_PAGES
-from objstore.config.errors import ConfigError
 from objstore.console.app import ADMINISTRATION, ROUTES, app_factory
 from objstore.console.page_files import PageFiles
-from objstore.middleware.signed.tempurl_signature import signed_query
+from objstore.proxy.middleware.signed.tempurl_signature import signed_query
+from objstore.runtime.config.errors import ConfigError
 from tests.support.wsgi import call
 
 ROOT = Path(__file__).parents[3]

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from objstore.config.inifile import read_ini
 from objstore.console.app import app_factory
 from objstore.console.callers import ConsoleAuthenticator, ConsoleUser
+from objstore.runtime.config.inifile import read_ini
 from tests.support.wsgi import call
 
 SWIFT_CONF = "[swift-hash]\nswift_hash_path_suffix = any\n"
@@ -35,7 +35,7 @@ def folder(tmp_path):
 
 def token(folder, user):
     """As the proxy gives it."""
-    from objstore.config.loader import load_filters
+    from objstore.runtime.config.loader import load_filters
 
     proxy = load_filters(read_ini(folder / "proxy-server.conf"), ["tempauth"], None)
     return call(proxy, "GET", "/auth/v1.0", {"X-Auth-User": user, "X-Auth-Key": "its-key"}).headers["x-auth-token"]

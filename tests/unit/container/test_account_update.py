@@ -2,9 +2,9 @@
 
 import pytest
 
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.container.account_update import WAIT_MAX_S
 from objstore.http.client.errors import ConnectFailed, ConnectTimedOut, PeerTimedOut
-from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime import green
 from tests.support.backends import container_server
 from tests.support.wsgi import call

@@ -5,16 +5,16 @@ from unittest.mock import Mock
 
 import pytest
 
-from objstore.config.cluster import Cluster
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.container.account_update import AccountUpdates
 from objstore.container.app import make_app
 from objstore.container.reporter import CountReporter, pause_s
 from objstore.container.settings import ContainerServerSettings
 from objstore.core.limits import Limits
 from objstore.core.names import BackendPath
-from objstore.peers.unresponsive import UnresponsiveServers
+from objstore.core.wire.update_targets import UpdateTarget
 from objstore.runtime import green
-from objstore.wire.update_targets import UpdateTarget
+from objstore.runtime.config.cluster import Cluster
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.clock import SimClock
 from tests.support.databases import LOGGER, make_container

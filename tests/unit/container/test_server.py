@@ -5,7 +5,7 @@ import json
 import pytest
 
 from objstore.core.limits import Limits
-from objstore.db.container.sync_links import linked
+from objstore.storage.db.container.sync_links import linked
 from tests.support.backends import container_server
 from tests.support.wire import exchanges
 from tests.support.wsgi import call

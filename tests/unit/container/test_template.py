@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from objstore.container.template import ContainerTemplate
-from objstore.db.maintenance.check import integrity_problem
+from objstore.storage.db.maintenance.check import integrity_problem
 from tests.support.database_dump import dump
 from tests.support.databases import NOW, make_container, row
 

@@ -6,16 +6,16 @@ import re
 
 import pytest
 
-from objstore.authz.reasons import BUCKET_ACL, OBJECT_ACL, POLICY
 from objstore.core.activity.access_log import EVENT_TIME, BucketLogging, access_log_line, logged_records
 from objstore.core.activity.json_lines import json_lines, parsed_line
 from objstore.core.activity.record import AccessLogFacts, RequestItem, RequestRecord
 from objstore.core.activity.redaction import abbreviated, redacted_target
 from objstore.core.activity.selection import RecordFilter
 from objstore.core.errors import BadRequest
+from objstore.core.wire.audit_batch import packed_batches, unpacked_batch
 from objstore.http.wsgi.request_notes import RequestNotes
-from objstore.middleware.monitoring.activity.records import record_of
-from objstore.wire.audit_batch import packed_batches, unpacked_batch
+from objstore.proxy.authz.reasons import BUCKET_ACL, OBJECT_ACL, POLICY
+from objstore.proxy.middleware.monitoring.activity.records import record_of
 
 FACTS = AccessLogFacts({("AUTH_a", "photos"): "setting"}, "HTTP/1.1", "s3.example", "", "AWS4-HMAC-SHA256")
 RECORD = RequestRecord(

@@ -13,7 +13,7 @@ from objstore.core.bucket_move import (
     parse_move,
 )
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.db import metadata
+from objstore.storage.db import metadata
 
 ANNOUNCED, MOVING, CLOSING, DONE = MovePhase.ANNOUNCED, MovePhase.MOVING, MovePhase.CLOSING, MovePhase.DONE
 

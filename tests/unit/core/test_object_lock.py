@@ -4,6 +4,7 @@ from email.utils import formatdate
 
 import pytest
 
+from objstore.backend.peers.clocks import agreed_time
 from objstore.core.errors import ClocksUnavailable
 from objstore.core.object_lock import (
     COMPLIANCE,
@@ -15,7 +16,6 @@ from objstore.core.object_lock import (
     VersionLock,
     parse_date,
 )
-from objstore.peers.clocks import agreed_time
 from objstore.ring.model import ReplicaLocation
 from tests.support.rings import make_device
 

@@ -6,8 +6,8 @@ from objstore.core.lifecycle.plan import LifecyclePlanner, ListedCurrent, Listed
 from objstore.core.lifecycle.rules import DAY_S, TRANSITION_MINIMUMS, LifecycleRule, LifecycleRules, Transition
 from objstore.core.lifecycle.transitions import MINIMUM_BYTES, next_class
 from objstore.core.timestamp import TICKS_PER_SECOND
-from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.lifecycle_document import render_rules, rules_of_document
+from objstore.proxy.s3.protocol.errors import S3Error
+from objstore.proxy.s3.protocol.lifecycle_document import render_rules, rules_of_document
 
 TWO_STEPS = LifecycleRule("a", transitions=(Transition("COLD", 90), Transition("WARM", 30)))
 TAGGED = LifecycleRule("b", tags=(("k", "v"),), transitions=(Transition("ICE", 100),))

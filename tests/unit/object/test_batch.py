@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from objstore.wire.batch import REQUESTS_AT_MOST
+from objstore.core.wire.batch import REQUESTS_AT_MOST
 from tests.support.object_server import ObjectNode
 
 LATER = "1795238500.00000"

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from objstore.core.errors import Corrupt
+from objstore.core.wire.collect import HERE
 from objstore.storage.engine import CRC_HEADER
-from objstore.wire.collect import HERE
 from tests.support.object_server import ObjectNode
 
 NOW = "1795238400.00000"

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from objstore.wire.consistency.promise import WriteOrder
+from objstore.core.wire.consistency.promise import WriteOrder
 from tests.support.fragments import erasure_node, fragment_metadata
 from tests.support.object_server import FakeBody
 from tests.support.packed import write_only_files

@@ -9,6 +9,12 @@ from types import SimpleNamespace
 import pytest
 
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.consistency.times import parse_response, response_line
+from objstore.core.wire.expiry_queue import ExpiryQueue
+from objstore.core.wire.fragments import Fragment, FragmentVersions, commit_headers
+from objstore.core.wire.replication.records import ReplicatedRecord
+from objstore.core.wire.write_records import commit_fields, object_fields
 from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.handlers.writes import RecordCommits
 from objstore.object.passes.update.unreported import UnreportedRows
@@ -17,12 +23,6 @@ from objstore.runtime.checksum import crc32c, crc_text
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.outbox.intent_markers import boot_id, create_marker
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.consistency.times import parse_response, response_line
-from objstore.wire.expiry_queue import ExpiryQueue
-from objstore.wire.fragments import Fragment, FragmentVersions, commit_headers
-from objstore.wire.replication.records import ReplicatedRecord
-from objstore.wire.write_records import commit_fields, object_fields
 from tests.support.fragments import erasure_node, fragment_metadata, prepared
 from tests.support.object_server import SECRETS, LineBody
 from tests.support.packed import write_only_files

@@ -3,8 +3,8 @@
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.wire.consistency.promise import PROMISE, PROMISED, promise_headers, release_headers
-from objstore.wire.consistency.times import NOTHING, ReplicaTimes
+from objstore.core.wire.consistency.promise import PROMISE, PROMISED, promise_headers, release_headers
+from objstore.core.wire.consistency.times import NOTHING, ReplicaTimes
 from tests.support.object_server import ObjectNode
 
 PATH = "/sdb1/5/AUTH_a/c/o"

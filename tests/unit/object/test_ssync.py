@@ -8,12 +8,12 @@ import pytest
 
 from objstore.core.part_power import HASH_BITS
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.replication.ssync import Offer
 from objstore.object.handlers.ssync import needed_parts
 from objstore.ring.formats.ring_file import save
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.checksum import crc32c, crc_text
 from objstore.storage.resolve import resolve
-from objstore.wire.replication.ssync import Offer
 from tests.support.clock import SimClock
 from tests.support.object_server import SECRETS, LineBody, ObjectNode
 from tests.support.rings import make_device

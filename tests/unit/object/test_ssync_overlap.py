@@ -5,10 +5,10 @@ import io
 import pytest
 
 from objstore.core.errors import ClientDisconnected
+from objstore.core.wire.replication.ssync import BadLine, Subrequest
 from objstore.object.handlers.ssync_overlap import WRITES_MAX, OverlappingWrites
 from objstore.object.handlers.ssync_requests import DetachableBody
 from objstore.runtime import green
-from objstore.wire.replication.ssync import BadLine, Subrequest
 
 
 class Session:

@@ -6,9 +6,9 @@ import os
 
 import pytest
 
+from objstore.core.wire.object_put import CRC_FOOTER, Framing, commit_document, mime_epilogue, mime_preamble
+from objstore.core.wire.staging import STAGED, StagedBody
 from objstore.runtime.checksum import crc32c, crc_text
-from objstore.wire.object_put import CRC_FOOTER, Framing, commit_document, mime_epilogue, mime_preamble
-from objstore.wire.staging import STAGED, StagedBody
 from tests.support.object_server import FakeBody, ObjectNode
 from tests.support.packed import LARGE
 

@@ -1,13 +1,13 @@
-"""TIMES gives the same result over HTTP and over the line protocol (wire/consistency/times.py)."""
+"""TIMES gives the same result over HTTP and over the line protocol (core/wire/consistency/times.py)."""
 
 import logging
 
 import pytest
 
-from objstore.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.backend.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.core.wire.consistency.times import PROTOCOL, STALE, parse_response, request_line
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.engine import PackedEngine
-from objstore.wire.consistency.times import PROTOCOL, STALE, parse_response, request_line
 from tests.support.object_server import ObjectNode
 
 KEPT, CHANGED, GONE = "/sdb1/5/a/c/kept", "/sdb1/5/a/c/changed", "/sdb1/5/a/c/gone"

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from objstore.core.wire.consistency.promise import WriteOrder
 from objstore.object.upload import LARGE, BufferPool, UploadReceiver
 from objstore.runtime import green
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.memory.engine import MemoryEngine
-from objstore.wire.consistency.promise import WriteOrder
 from tests.support.clock import SimClock
 from tests.support.objects import make_address, ts
 

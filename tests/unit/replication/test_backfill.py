@@ -4,14 +4,14 @@ import shutil
 
 import pytest
 
-from objstore.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.backend.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Reply
+from objstore.core.wire.consistency import backfill
 from objstore.http.client.errors import PeerTimedOut
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
 from objstore.replication.backfill import RING_KNOWN_S, Backfill
 from objstore.ring.model import Move
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.consistency import backfill
 from tests.support.clock import SimClock
 from tests.support.rings import make_ring
 

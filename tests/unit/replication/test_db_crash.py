@@ -3,9 +3,9 @@
 from pathlib import Path
 
 from objstore.core.listing import Selection
-from objstore.db.container.broker import KIND, ContainerBroker
-from objstore.db.database import Databases
 from objstore.replication.databases.removal import remove_empty
+from objstore.storage.db.container.broker import KIND, ContainerBroker
+from objstore.storage.db.database import Databases
 from tests.support.databases import LOGGER, NOW, SECRETS, row
 
 HASH = SECRETS.hash_path("AUTH_v", "c")

@@ -4,10 +4,10 @@ import pytest
 
 from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.fragments import Fragment, FragmentVersions
+from objstore.core.wire.replication.fragments import Holding
 from objstore.replication.fragments.plan import ObjectState, repairs
 from objstore.ring.model import ReplicaLocation
-from objstore.wire.fragments import Fragment, FragmentVersions
-from objstore.wire.replication.fragments import Holding
 from tests.support.rings import make_device
 
 DESTINATION, SOURCE = 1, 4

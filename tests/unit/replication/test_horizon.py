@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from objstore.daemon.pass_ import DEFERRED, PassReport
-from objstore.middleware.monitoring.recon import ReconReports, ReconSettings
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
+from objstore.backend.daemon.pass_ import DEFERRED, PassReport
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Reply
+from objstore.proxy.middleware.monitoring.recon import ReconReports, ReconSettings
 from objstore.replication.horizon import HorizonTracker, ReclaimHorizon
 from objstore.ring.model import Ring
 from objstore.storage.reclaim import RECLAIM_AGE_S, retention_s

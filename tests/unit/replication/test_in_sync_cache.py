@@ -2,15 +2,15 @@
 
 import pytest
 
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Reply
 from objstore.core.change_tokens import TOKEN_BYTES, UNSTABLE
 from objstore.core.errors import BadRequest
+from objstore.core.wire.replication.change_tokens import CONTENT_TYPE, PARTITIONS_MAX, token_in
 from objstore.http.wsgi.request import Request
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
 from objstore.replication import in_sync_cache
 from objstore.replication.in_sync_cache import LIFE_S, PEERS_PER_PASS, RECHECK_S, InSyncCache
 from objstore.ring.model import ReplicaLocation
-from objstore.wire.replication.change_tokens import CONTENT_TYPE, PARTITIONS_MAX, token_in
 from tests.support.clock import SimClock
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device

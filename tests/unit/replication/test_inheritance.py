@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from objstore.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.backend.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.core.policy import ErasureScheme
 from objstore.replication.backfill import Backfill
 from objstore.replication.losses.inheritance import Standing, is_lost

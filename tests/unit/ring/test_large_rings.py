@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from objstore.consistency.fault_tolerance import fewest_available
+from objstore.backend.consistency.fault_tolerance import fewest_available
 from objstore.core.part_power import HASH_BITS
 from objstore.ring import local
 from objstore.ring.builder.dispersion import dispersion_graph

@@ -8,12 +8,12 @@ import subprocess
 import pytest
 
 from objstore.core.http.ranges import ByteSpan
+from objstore.core.wire.fragments import Fragment
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.fs import Fs
 from objstore.storage import block_checksums
 from objstore.storage.block_checksums import BLOCK_BYTES_MIN, BlockChecksums, BlockHasher
 from objstore.storage.files.checksums import ATTRIBUTE, SHARED_BYTES, FileChecksums
-from objstore.wire.fragments import Fragment
 from tests.support.bit_rot import flip_bit
 from tests.support.objects import directory_of, make_address, make_disk_engine, make_packed_engine, names_of, put, ts
 

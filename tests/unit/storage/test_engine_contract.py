@@ -5,11 +5,11 @@ from functools import partial
 import pytest
 
 from objstore.core.errors import Conflict, DeviceUnavailable, LostPromise, Promised
+from objstore.core.wire.consistency.promise import WriteOrder
 from objstore.runtime.checksum import crc32c
 from objstore.storage.engine import Absent
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.promises import HELD_S, KEPT_S
-from objstore.wire.consistency.promise import WriteOrder
 from tests.support import objects
 from tests.support.clock import SimClock
 from tests.support.objects import make_disk_engine, make_memory_engine, make_packed_engine, outbox_of, put, ts

@@ -8,12 +8,12 @@ import pytest
 from objstore.core import pickles
 from objstore.core.errors import Conflict, Corrupt, LostPromise
 from objstore.core.timestamp import ZERO
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.fragments import CommitResult, Fragment, Preference, split_digest
 from objstore.runtime.checksum import crc32c
 from objstore.storage.engine import CRC_ETAG, Absent
 from objstore.storage.reclaim import RECLAIM_AGE_S
 from objstore.storage.resolve import resolve, versions_of
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.fragments import CommitResult, Fragment, Preference, split_digest
 from tests.support.clock import SimClock
 from tests.support.fragments import archive_of, fragment_metadata, prepared, store_fragment
 from tests.support.objects import LARGE_METADATA, directory_of, make_disk_engine, make_packed_engine, names_of, ts

@@ -9,13 +9,13 @@ from hashlib import md5
 import pytest
 
 from objstore.core.errors import Conflict, PowerMismatch, Promised
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.fragments import CommitResult
+from objstore.core.wire.staging import StagedBody
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.fs import Fs
 from objstore.storage import inspection
 from objstore.storage.packed.local_reader import PackedReader
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.fragments import CommitResult
-from objstore.wire.staging import StagedBody
 from tests.support.fragments import archive_of, prepared, store_fragment
 from tests.support.growing import address, process, read, strays, sweep
 from tests.support.objects import LARGE_METADATA, put, ts

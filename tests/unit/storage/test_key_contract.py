@@ -5,12 +5,12 @@ import pytest
 from objstore.core.entries import entry_name
 from objstore.core.errors import Conflict, KeyPromised, LostPromise, Promised
 from objstore.core.timestamp import ZERO
+from objstore.core.wire.consistency.promise import WriteOrder
+from objstore.core.wire.entries import EntryState
 from objstore.runtime.checksum import crc32c
 from objstore.storage.address import KeyedAddress
 from objstore.storage.keys import key_address
 from objstore.storage.promises import HELD_S
-from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.entries import EntryState
 from tests.support.clock import SimClock
 from tests.support.objects import ts
 from tests.support.packed import NOW, address, store

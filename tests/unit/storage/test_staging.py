@@ -9,12 +9,12 @@ import pytest
 
 from objstore.core.errors import DriveFull, StagedBodyMissing
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.staging import StagedBody
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.devices import FreeSpaceTracker
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.block_checksums import BLOCK_BYTES_MIN, BlockHasher
 from objstore.storage.temporaries import STAGED_AGE_S, old_temporaries
-from objstore.wire.staging import StagedBody
 from tests.support.clock import SimClock
 from tests.support.objects import make_packed_engine, ts
 from tests.support.packed import LARGE, NOW, address, body_of

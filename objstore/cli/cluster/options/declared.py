@@ -19,15 +19,15 @@ from typing import Any
 from objstore.admin.configuration.catalog import NodeCatalog, is_of_one_node
 from objstore.admin.configuration.ini_edits import IniDraft
 from objstore.admin.event_targets import EventTargets
+from objstore.admin.node.secret_files import DECLARED_FILE
 from objstore.cli.cluster.options.initial_buckets import StartStep
 from objstore.cli.terminal import CommandError
 from objstore.client.account import Account
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.directory import ClusterDirectory
-from objstore.container.passes.notify.addresses import TargetAddress
+from objstore.cluster.event_targets.addresses import TargetAddress
 from objstore.core.errors import DomainError
 from objstore.core.events.targets import EventTarget
-from objstore.node.secret_files import DECLARED_FILE
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 

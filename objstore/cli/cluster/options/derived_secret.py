@@ -8,7 +8,7 @@ from objstore.cli.cluster.options.peers import SECRET_VARIABLE, given_secret
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation import secret
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.runtime.disk.fs import Fs
 
 

@@ -32,14 +32,14 @@ from objstore.client.session import Session
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
-from objstore.config.site import SiteFile
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.events import EventQueueError
+from objstore.proxy.s3.protocol.target import is_bucket_name, is_reserved
+from objstore.runtime.config.site import SiteFile
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import unless_full
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
-from objstore.s3.protocol.target import is_bucket_name, is_reserved
 
 ROLE = "buckets"
 _BUCKETS_MAX = 1000

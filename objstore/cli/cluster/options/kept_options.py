@@ -10,8 +10,8 @@ from contextlib import suppress
 
 from objstore.cli.terminal import CommandError
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.errors import ConfigError
-from objstore.config.inifile import DEFAULT, read_ini
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.inifile import DEFAULT, read_ini
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.errors import unless_full
 from objstore.runtime.disk.fs import Fs

@@ -10,10 +10,10 @@ from objstore.admin.users.user_file import UserError
 from objstore.cli.environment import minio_variables, secret
 from objstore.cli.terminal import CommandError
 from objstore.cluster.directory import ClusterDirectory
-from objstore.config.errors import ConfigError
 from objstore.core.errors import LockTimeout
-from objstore.middleware.auth.tempauth import root_keys
-from objstore.middleware.auth.tempauth.access_keys import KeyPair, chosen_id_problem, chosen_secret_problem
+from objstore.proxy.middleware.auth.tempauth import root_keys
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair, chosen_id_problem, chosen_secret_problem
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 
 VARIABLES = (

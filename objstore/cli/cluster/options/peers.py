@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from objstore.admin.node.formation import PeerSettings, in_child_process, prepare_node
 from objstore.cli.cluster import init
 from objstore.cli.cluster.options import owner_key
 from objstore.cli.environment import secret
@@ -16,9 +17,8 @@ from objstore.cluster.formation.secret import SECRET_CHARACTERS_MIN, read_key
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.setup.init import InitError, InitPlan, check_directory
 from objstore.cluster.trust import join_token
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.node.formation import PeerSettings, in_child_process, prepare_node
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.devices import is_exhausted
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import lock

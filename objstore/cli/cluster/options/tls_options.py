@@ -17,10 +17,10 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import self_signed
 from objstore.cluster.local.self_signed import SelfSignedFiles
 from objstore.cluster.setup.ini_defaults import set_defaults
-from objstore.config.comments import has_comment
-from objstore.config.errors import ConfigError
-from objstore.config.inifile import DEFAULT, read_ini
 from objstore.core.errors import DomainError, LockTimeout
+from objstore.runtime.config.comments import has_comment
+from objstore.runtime.config.errors import ConfigError
+from objstore.runtime.config.inifile import DEFAULT, read_ini
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.server_certificate import UnusableCertificate, load_pair

@@ -6,7 +6,7 @@ from objstore.cli.s3_settings import s3_settings
 from objstore.cli.terminal import USAGE, CommandError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup.ini_defaults import set_defaults
-from objstore.s3.settings import parse_domains
+from objstore.proxy.s3.settings import parse_domains
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

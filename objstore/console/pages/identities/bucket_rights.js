@@ -8,7 +8,7 @@ import { orIfForbidden } from "../requests.js";
 
 const BUCKETS_MAX = 100;
 const GRANT = /^\.(read|write):(.+)$/;
-/** The actions of `objstore user add --read` and `--write` (authz/bucket_grants.py). */
+/** The actions of `objstore user add --read` and `--write` (proxy/authz/bucket_grants.py). */
 const READS = [
     "GetBucketLocation", "GetBucketObjectLockConfiguration", "GetBucketVersioning", "GetObject", "GetObjectAttributes",
     "GetObjectLegalHold", "GetObjectRetention", "GetObjectTagging", "GetObjectVersion", "GetObjectVersionAttributes",

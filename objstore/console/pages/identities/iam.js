@@ -1,5 +1,5 @@
 // The client of the IAM API, which has the rights of the logged-in user. The proxy runs the same actions as for
-// `aws iam` (s3/iam/endpoint.py), so validation, permissions and errors are those of that API.
+// `aws iam` (proxy/s3/iam/endpoint.py), so validation, permissions and errors are those of that API.
 
 import { quoted } from "../commands.js";
 import { S3Error, orIfAbsent, xmlRequest } from "../s3.js";

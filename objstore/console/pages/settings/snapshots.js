@@ -1,4 +1,4 @@
-// The snapshots of a bucket and their schedule (s3/operations/snapshots.py).
+// The snapshots of a bucket and their schedule (proxy/s3/operations/snapshots.py).
 
 import { objstore } from "../commands.js";
 import { commandNote, openDialog, openForm, unlessEntered } from "../dialogs.js";

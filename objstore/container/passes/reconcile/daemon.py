@@ -23,7 +23,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from objstore.config.settings import reads
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_process
+from objstore.backend.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
+from objstore.backend.peers.node_client import NodeClient, Reply
+from objstore.backend.peers.queue_rows import QueueRows, Removal, direct_client
 from objstore.container.passes.reconcile.plan import (
     MOVE_OFFSET,
     TOMBSTONE_OFFSET,
@@ -44,25 +48,21 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.core.replicas import is_void
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_process
-from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
-from objstore.db.container.misplaced import QUEUE_ACCOUNT
+from objstore.core.wire.container_info import decode
+from objstore.core.wire.object_read import OPEN_EXPIRED
+from objstore.core.wire.request import POLICY_INDEX
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.http.wsgi.moves import MOVES, ConversionResult, MoveService
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.peers.node_client import NodeClient, Reply
-from objstore.peers.queue_rows import QueueRows, Removal, direct_client
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.config.settings import reads
 from objstore.runtime.confirmed_time import confirmed_s
-from objstore.wire.container_info import decode
-from objstore.wire.object_read import OPEN_EXPIRED
-from objstore.wire.request import POLICY_INDEX
+from objstore.storage.db.container.misplaced import QUEUE_ACCOUNT
 
 SLICES = 16
 """The number of jobs in a pass. The entries are divided among them by name."""
@@ -72,7 +72,7 @@ _log = logging.getLogger("objstore.container.reconciler")
 
 
 class MisplacedQueue(Protocol):
-    """The part of QueueRows (peers/queue_rows.py) that the reconciler uses."""
+    """The part of QueueRows (backend/peers/queue_rows.py) that the reconciler uses."""
 
     def remove(self, account: str, container: str, rows: Sequence[Removal], *, one_by_one: bool = False) -> bool: ...
 

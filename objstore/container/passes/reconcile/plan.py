@@ -14,11 +14,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import Enum
 
-from objstore.consistency.quorum import majority
+from objstore.backend.consistency.quorum import majority
 from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, InvalidTimestamp, Timestamp, decode
+from objstore.core.wire.container_info import known_policy
+from objstore.core.wire.object_read import CHANGED
 from objstore.http.status import HTTPStatus, is_success
-from objstore.wire.container_info import known_policy
-from objstore.wire.object_read import CHANGED
 
 HOUR_S = 3600
 PUT_TYPE, DELETE_TYPE = "application/x-put", "application/x-delete"

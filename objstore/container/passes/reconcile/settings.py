@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from objstore.config.settings import decimal, number, setting, text
-from objstore.daemon.settings import DaemonSettings
+from objstore.backend.daemon.settings import DaemonSettings
+from objstore.runtime.config.settings import decimal, number, setting, text
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from objstore.config.settings import reads
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.pass_ import DEFERRED, FAILURES, Counts, Pass, PassReport, PassScope, RestRule, all_but
+from objstore.backend.daemon.sharding_reports import SHARD_CHANGES, ShardingReport
+from objstore.backend.peers.node_client import NodeClient, Reply, Timeouts
+from objstore.backend.peers.recent_timeouts import RecentTimeouts
+from objstore.backend.peers.shards import ShardPeers
 from objstore.container.passes.shard import planning
 from objstore.container.passes.shard.discovery import RootDiscovery, ShardJob
 from objstore.container.passes.shard.settings import ContainerSharderSettings
@@ -19,25 +24,20 @@ from objstore.container.passes.shard.steps import MapChanged, RootState, Shardin
 from objstore.core.entry_bounds import routing_name
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.pass_ import DEFERRED, FAILURES, Counts, Pass, PassReport, PassScope, RestRule, all_but
-from objstore.daemon.sharding_reports import SHARD_CHANGES, ShardingReport
+from objstore.core.wire.request import OF_A_DAEMON
+from objstore.core.wire.shard_range import ShardRange
+from objstore.core.wire.sharding import NameSurvey
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.shard_maps import SHARD_MAPS
-from objstore.peers.node_client import NodeClient, Reply, Timeouts
-from objstore.peers.recent_timeouts import RecentTimeouts
-from objstore.peers.shards import ShardPeers
 from objstore.replication.horizon import ReclaimHorizon
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.config.settings import reads
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.storage.reclaim import retention_s
-from objstore.wire.request import OF_A_DAEMON
-from objstore.wire.shard_range import ShardRange
-from objstore.wire.sharding import NameSurvey
 
 JOB_S = 30.0
 POLL_S = 0.5

@@ -9,24 +9,24 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple
 
+from objstore.backend.daemon.pass_ import PassJob, PassScope
 from objstore.container.passes.shard import planning
 from objstore.container.passes.shard.shard_map import ShardMap
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.names import SYSTEM_ACCOUNT
 from objstore.core.stubs import BODIES_ACCOUNT
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.daemon.pass_ import PassJob, PassScope
-from objstore.db import on_disk
-from objstore.db.container import shards
-from objstore.db.container.stat import read_totals
-from objstore.db.location import CONTAINERS, Location
-from objstore.db.replication.summary import committed_stat_of
-from objstore.db.scanner import RESULTS_MAX, DatabaseScanner, UnreadableDatabase, read_file
 from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.sql import Connection
+from objstore.storage.db import on_disk
+from objstore.storage.db.container import shards
+from objstore.storage.db.container.stat import read_totals
+from objstore.storage.db.location import CONTAINERS, Location
+from objstore.storage.db.replication.summary import committed_stat_of
+from objstore.storage.db.scanner import RESULTS_MAX, DatabaseScanner, UnreadableDatabase, read_file
 
 
 class LocalRoot(NamedTuple):

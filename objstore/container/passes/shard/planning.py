@@ -8,7 +8,7 @@ only postpone a merge that would copy too many of them.
 from collections.abc import Mapping, Sequence
 
 from objstore.container.passes.shard.shard_map import RANGES_MAX, ShardMap
-from objstore.wire.shard_range import ShardRange
+from objstore.core.wire.shard_range import ShardRange
 
 TOMBSTONES_MAX = 1_000_000
 """The most tombstones that a merge copies."""

@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 from objstore.core.names import SHARDS_PREFIX
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.wire.shard_range import ShardRange, ShardState
+from objstore.core.wire.shard_range import ShardRange, ShardState
 
 RANGES_MAX = 4000
 """The most ranges of one root, including destinations. Every proxy that uses the root loads them all."""

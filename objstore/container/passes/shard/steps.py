@@ -10,20 +10,20 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from objstore.backend.peers.deletion_proof import container_proof, is_complete, query_replicas
+from objstore.backend.peers.seals import DatabaseSeals
+from objstore.backend.peers.shards import RangeTable, ShardPeers
 from objstore.container.passes.shard.shard_map import ShardChange, ShardMap, ShardStep, StepKind
 from objstore.core.errors import DomainError
 from objstore.core.existence import Existence
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire import container_info, sharding
+from objstore.core.wire.consistency.lease import LEASE_S
+from objstore.core.wire.container_change import is_confirmed
+from objstore.core.wire.shard_range import ShardRange, ShardState, may_hold_rows
 from objstore.http.wsgi.shard_maps import ShardMapService
-from objstore.peers.deletion_proof import container_proof, is_complete, query_replicas
-from objstore.peers.seals import DatabaseSeals
-from objstore.peers.shards import RangeTable, ShardPeers
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
-from objstore.wire import container_info, sharding
-from objstore.wire.consistency.lease import LEASE_S
-from objstore.wire.container_change import is_confirmed
-from objstore.wire.shard_range import ShardRange, ShardState, may_hold_rows
 
 _log = logging.getLogger("objstore.container-sharder")
 

@@ -12,8 +12,8 @@ import math
 from typing import NamedTuple
 
 from objstore.core.change_tokens import is_same
-from objstore.db.location import Location
-from objstore.db.on_disk import FileSignature
+from objstore.storage.db.location import Location
+from objstore.storage.db.on_disk import FileSignature
 
 AGE_FACTOR = 4
 REMEMBERED_MAX = 100_000

@@ -24,7 +24,13 @@ from pathlib import Path
 
 import apsw
 
-from objstore.config.settings import reads
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.interleave import interleaved
+from objstore.backend.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
+from objstore.backend.peers.account_rows import AccountRows
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.container.account_update import update_of
 from objstore.container.batch_reports import BATCH_CONTAINERS, BatchReports, read_stat
 from objstore.container.passes.update.change_tracker import DatabaseChangeTracker
@@ -41,26 +47,11 @@ from objstore.container.report_state import (
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.errors import DeviceUnavailable, DomainError, NotFound
 from objstore.core.hashing import HashSecrets
-from objstore.daemon import recon
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.interleave import interleaved
-from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
-from objstore.db import damage, on_disk
-from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
-from objstore.db.container import acknowledged
-from objstore.db.container.broker import KIND, ContainerBroker
-from objstore.db.container.stat import ContainerStat
-from objstore.db.database import Database, Databases
-from objstore.db.location import CONTAINERS, Location
-from objstore.db.on_disk import FileSignature, file_signature
-from objstore.db.pending.journal import pending_bytes
-from objstore.db.replication.summary import container_stat_of
+from objstore.core.wire.account_update import OVERRIDE_DELETED
+from objstore.core.wire.container_change import ABANDONED_S
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import is_success
-from objstore.peers.account_rows import AccountRows
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.fragments.containers import ContainerChecks
 from objstore.ring.local import belongs_elsewhere, rank_of
 from objstore.ring.model import Ring
@@ -68,10 +59,19 @@ from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.config.settings import reads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.wire.account_update import OVERRIDE_DELETED
-from objstore.wire.container_change import ABANDONED_S
+from objstore.storage.db import damage, on_disk
+from objstore.storage.db.connection import IDLE_CONNECTIONS_PER_PASS
+from objstore.storage.db.container import acknowledged
+from objstore.storage.db.container.broker import KIND, ContainerBroker
+from objstore.storage.db.container.stat import ContainerStat
+from objstore.storage.db.database import Database, Databases
+from objstore.storage.db.location import CONTAINERS, Location
+from objstore.storage.db.on_disk import FileSignature, file_signature
+from objstore.storage.db.pending.journal import pending_bytes
+from objstore.storage.db.replication.summary import container_stat_of
 
 _log = logging.getLogger("objstore.container-updater")
 REPEATS_PER_PASS = 10

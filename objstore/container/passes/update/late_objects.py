@@ -1,7 +1,7 @@
 """Rolls back the objects whose rows have arrived in a container after its deletion was confirmed.
 
-No PUT of such an object was acknowledged (proxy/consistency/container_deletion.py). Its proxy normally rolls it back.
-That leaves the objects of proxies that have failed, and the failed PUTs that a read or a daemon has completed.
+No PUT of such an object was acknowledged (proxy/server/consistency/container_deletion.py). Its proxy normally rolls it
+back. That leaves the objects of proxies that have failed, and the failed PUTs that a read or a daemon has completed.
 
 A majority with the deletion is not enough. In a container that was created again, one damaged digit can put the
 earlier deletion after the creation, and replication spreads that time. The metadata must show the deletion too.
@@ -13,18 +13,18 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
+from objstore.backend.peers.fragment_calls import NamedObject
+from objstore.backend.peers.node_client import Reply
 from objstore.core.listing import OF_VERSIONS, Selection
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp, decode
-from objstore.db import metadata
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.container.stat import ContainerStat
-from objstore.peers.fragment_calls import NamedObject
-from objstore.peers.node_client import Reply
+from objstore.core.wire.request import RESERVED_TOO, of_policy
+from objstore.core.wire.shard_range import ShardState, may_hold_rows
 from objstore.replication.fragments.containers import ContainerChecks, ContainerFate
 from objstore.ring.model import Ring
-from objstore.wire.request import RESERVED_TOO, of_policy
-from objstore.wire.shard_range import ShardState, may_hold_rows
+from objstore.storage.db import metadata
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.container.stat import ContainerStat
 
 _PAGE_ROWS = 1000
 _SHARD_PAGE_ROWS = 100

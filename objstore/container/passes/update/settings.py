@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from objstore.config.settings import decimal, number, setting
-from objstore.daemon.settings import DaemonSettings, Rate
+from objstore.backend.daemon.settings import DaemonSettings, Rate
+from objstore.runtime.config.settings import decimal, number, setting
 
 
 @dataclass(frozen=True)

@@ -10,12 +10,12 @@ import re
 from collections.abc import Mapping
 
 from objstore.core.policy import ErasureScheme
-from objstore.erasure.decoder import Decoder
-from objstore.erasure.header import BadFragment
-from objstore.erasure.layout import Layout
-from objstore.erasure.library import unavailable_reason
-from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH, SCHEME, SEGMENT_SIZE
-from objstore.wire.header_values import count
+from objstore.core.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH, SCHEME, SEGMENT_SIZE
+from objstore.core.wire.header_values import count
+from objstore.storage.erasure.decoder import Decoder
+from objstore.storage.erasure.header import BadFragment
+from objstore.storage.erasure.layout import Layout
+from objstore.storage.erasure.library import unavailable_reason
 
 _SCHEME = re.compile(r"(\w+) ([0-9]{1,3})\+([0-9]{1,3})\Z")
 

@@ -16,7 +16,7 @@ Invariants:
 2. A write that arrives while its predecessor is being audited is kept, because quarantine checks again under the
    partition's lock.
 3. An interrupted audit resumes where it stopped (object/passes/audit/scans.py), and ends in time
-   (daemon/audit_cycle.py).
+   (backend/daemon/audit_cycle.py).
 
 The auditor also removes old files of interrupted writes from each drive's tmp directories
 (storage/temporaries.py). See doc/formats/objects.md.
@@ -32,16 +32,15 @@ from contextlib import suppress
 from functools import partial
 from itertools import product
 
-from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.config.settings import reads
+from objstore.backend.daemon.audit_cycle import AuditCycles, by_due_time
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.pace import DueTime, Pacer
+from objstore.backend.daemon.pass_ import FAILURES, Counts, Pass, PassReport, PassScope, RestRule, any_of
 from objstore.core.errors import DeviceUnavailable, InsufficientStorage, LockTimeout
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.audit_cycle import AuditCycles, by_due_time
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.pace import DueTime, Pacer
-from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassReport, PassScope, RestRule, any_of
+from objstore.core.wire.fragments import Fragment
 from objstore.object.passes.audit.jobs import AuditMode, AuditorJob, ExtentAuditJob, PartitionAuditJob, SweepJob
 from objstore.object.passes.audit.reading import ChecksumReader, read_small
 from objstore.object.passes.audit.scans import PolicyScans
@@ -60,6 +59,8 @@ from objstore.ring.part_powers import part_powers
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.runtime.config.errors import ConfigError, ConfigProblem
+from objstore.runtime.config.settings import reads
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.damage_markers import DamageMarkers
 from objstore.runtime.disk.device_threads import DeviceThreads
@@ -77,7 +78,6 @@ from objstore.storage.integrity import body_problem, client_checksum_problem
 from objstore.storage.losses import UNREADABLE
 from objstore.storage.replicas import AuditFailure
 from objstore.storage.temporaries import old_temporaries, remove_old
-from objstore.wire.fragments import Fragment
 
 PACKED_PER_FILE = 32
 """The number of packed objects that are read at once, and that count as one file for files_per_second."""

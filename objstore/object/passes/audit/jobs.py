@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from enum import Enum
 
-from objstore.daemon.pass_ import PassJob
+from objstore.backend.daemon.pass_ import PassJob
 
 
 class AuditMode(Enum):

@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import chain, pairwise
 
+from objstore.backend.daemon.audit_cycle import AuditCycle, AuditWindow, ScanCursor, by_due_time
+from objstore.backend.daemon.pass_ import PassScope
 from objstore.core.errors import DeviceUnavailable, LockTimeout
 from objstore.core.policy import policy_directory
-from objstore.daemon.audit_cycle import AuditCycle, AuditWindow, ScanCursor, by_due_time
-from objstore.daemon.pass_ import PassScope
 from objstore.object.passes.audit.jobs import AuditMode, AuditorJob, ExtentAuditJob, PartitionAuditJob
 from objstore.object.passes.audit.state import AuditProgress, ExtentProgress, load, state_path
 from objstore.runtime.clock import Clock

@@ -3,8 +3,8 @@
 import math
 from dataclasses import dataclass
 
-from objstore.config.settings import SettingType, decimal, names, number, setting
-from objstore.daemon.settings import WORKERS_DOC, WORKERS_MAX, AuditorSettings
+from objstore.backend.daemon.settings import WORKERS_DOC, WORKERS_MAX, AuditorSettings
+from objstore.runtime.config.settings import SettingType, decimal, names, number, setting
 
 RSYNC_LEFTOVER_S = 86_400.0
 TEMPORARY_AGE_S_MIN = 3600.0

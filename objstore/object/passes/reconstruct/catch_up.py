@@ -12,18 +12,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain
 
-from objstore.consistency.joint_quorum import replica_slots_of
-from objstore.consistency.quorum import fragment_read_quorum
+from objstore.backend.consistency.joint_quorum import replica_slots_of
+from objstore.backend.consistency.quorum import fragment_read_quorum
+from objstore.backend.peers.failure import NodeFailure
 from objstore.core.errors import DomainError
+from objstore.core.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary
 from objstore.object.passes.drive_jobs import groups
 from objstore.object.passes.reconstruct.transfers import FragmentTransfers
-from objstore.peers.failure import NodeFailure
 from objstore.replication.backfill import StalePartitions
 from objstore.replication.fragments.local import LocalFragments
 from objstore.replication.fragments.plan import ObjectState, index_of, is_caught_up
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
-from objstore.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary
 
 AWAITED_S = 600.0
 _log = logging.getLogger("objstore.object-reconstructor")

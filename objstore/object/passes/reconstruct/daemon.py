@@ -22,11 +22,8 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from objstore.core.change_tokens import is_same
-from objstore.core.errors import DeviceUnavailable, DomainError
-from objstore.core.policy import policy_directory
-from objstore.daemon import recon
-from objstore.daemon.pass_ import (
+from objstore.backend.daemon import recon
+from objstore.backend.daemon.pass_ import (
     DEFERRED,
     FAILURES,
     UNDELIVERED,
@@ -38,6 +35,11 @@ from objstore.daemon.pass_ import (
     RestRule,
     all_but,
 )
+from objstore.backend.peers.failure import NodeFailure
+from objstore.core.change_tokens import is_same
+from objstore.core.errors import DeviceUnavailable, DomainError
+from objstore.core.policy import policy_directory
+from objstore.core.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary
 from objstore.object.passes.drive_jobs import (
     ObjectBackfillJob,
     UnavailableDriveJob,
@@ -71,7 +73,6 @@ from objstore.object.passes.reconstruct.transfers import FragmentTransfers
 from objstore.object.passes.replicate.handoff import Handoff
 from objstore.object.passes.replicate.transfer import TransferResult
 from objstore.object.passes.unchanged import ObjectTokenCheckJob, UnchangedPartitions
-from objstore.peers.failure import NodeFailure
 from objstore.replication.backfill import Backfill
 from objstore.replication.fragments.plan import index_of
 from objstore.replication.fragments.push import BYTES, COPIED, REBUILT
@@ -84,7 +85,6 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
-from objstore.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary
 
 NAME = "object-reconstructor"
 REPAIR_BUDGET_S = 300.0

@@ -2,10 +2,15 @@
 
 from functools import partial
 
-from objstore.config.settings import reads
-from objstore.consistency.sync_state import SyncStateStore
+from objstore.backend.consistency.sync_state import SyncStateStore
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.peers.exchange import BackendCaller
+from objstore.backend.peers.fragment_calls import FragmentCalls
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.object_replication import ReplicateCalls
+from objstore.backend.peers.recent_timeouts import RecentTimeouts
 from objstore.core.policy import policy_directory
-from objstore.daemon.context import DaemonContext
+from objstore.core.wire.request import OF_A_DAEMON
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
@@ -15,11 +20,6 @@ from objstore.object.passes.reconstruct.prepared import PreparedVersions
 from objstore.object.passes.reconstruct.settings import ObjectReconstructorSettings
 from objstore.object.passes.reconstruct.transfers import FragmentTransfers
 from objstore.object.passes.replicate.timeouts import TimedOutServers
-from objstore.peers.exchange import BackendCaller
-from objstore.peers.fragment_calls import FragmentCalls
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.object_replication import ReplicateCalls
-from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.replication.backfill import Backfill
 from objstore.replication.fragments.containers import ContainerChecks
 from objstore.replication.horizon import horizon_tracker
@@ -30,11 +30,11 @@ from objstore.replication.objects.drive_source import BandwidthLimit
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
+from objstore.runtime.config.settings import reads
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.storage.engines import EngineContext, engines_for
-from objstore.wire.request import OF_A_DAEMON
 
 
 @reads(ObjectReconstructorSettings)

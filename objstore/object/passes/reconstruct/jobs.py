@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from objstore.daemon.pass_ import PassJob
+from objstore.backend.daemon.pass_ import PassJob
 from objstore.object.passes.reconstruct.partition import Urgency
 from objstore.replication.fragments.survey import NONE_KNOWN, KnownMembers
 

@@ -12,8 +12,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import NamedTuple
 
+from objstore.backend.daemon.pass_ import FAILURES, UNDELIVERED
 from objstore.core.policy import ErasureScheme
-from objstore.daemon.pass_ import FAILURES, UNDELIVERED
+from objstore.core.wire.replication.ssync import Purpose
 from objstore.object.passes.reconstruct.report import POSTPONED, PartitionHealth
 from objstore.object.passes.reconstruct.transfers import CONFIRMING, FragmentTransfers
 from objstore.object.passes.replicate.handoff import LOCK_TIMEOUT_S
@@ -33,7 +34,6 @@ from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 from objstore.storage.address import ObjectAddress
-from objstore.wire.replication.ssync import Purpose
 
 IN_FLIGHT_S = 2.0
 """A younger version may still be on its way to some members, and does not count as degraded."""

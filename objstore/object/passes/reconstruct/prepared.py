@@ -3,15 +3,15 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from objstore.backend.peers.fragment_calls import NamedObject
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.replication.fragments import Holding
 from objstore.object.passes.reconstruct.partition import MemberPartition
-from objstore.peers.fragment_calls import NamedObject
 from objstore.replication.fragments.containers import ContainerChecks
 from objstore.replication.fragments.push import Delivery
 from objstore.replication.fragments.settle import Settlement
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
-from objstore.wire.replication.fragments import Holding
 
 PREPARED = "prepared"
 """The counter of the versions that are still prepared after a pass."""

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from objstore.config.settings import decimal, number, setting, unused
-from objstore.daemon.settings import DaemonSettings
+from objstore.backend.daemon.settings import DaemonSettings
+from objstore.runtime.config.settings import decimal, number, setting, unused
 
 _BY_RISK = "the objects with the fewest fragments are always repaired first"
 _NO_QUARANTINE = "an object with too few fragments is reported as lost, and its fragments are kept"

@@ -10,12 +10,12 @@ The digests also tell a survey of such a partition what most members have, so th
 from collections.abc import Mapping, Sequence, Set
 
 from objstore.core.policy import ErasureScheme
+from objstore.core.wire.replication.fragments import FragmentSummary
 from objstore.object.passes.reconstruct.partition import Urgency, tolerance_among
 from objstore.replication.fragments.plan import index_of
 from objstore.replication.fragments.survey import NONE_KNOWN, KnownMembers
 from objstore.ring.model import ReplicaLocation
 from objstore.storage.packing import EMPTY_DIGEST
-from objstore.wire.replication.fragments import FragmentSummary
 
 
 def known_members(own: FragmentSummary, others: Mapping[int, FragmentSummary]) -> KnownMembers:

@@ -6,13 +6,15 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import islice
 
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.fragment_calls import FragmentCalls
+from objstore.backend.peers.object_replication import ReplicateCalls
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import ErasureScheme
+from objstore.core.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary, Holding
+from objstore.core.wire.replication.ssync import Purpose
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import TransferResult
-from objstore.peers.failure import NodeFailure
-from objstore.peers.fragment_calls import FragmentCalls
-from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.fragments.local import LocalFragments, holdings_of
 from objstore.replication.fragments.plan import index_of
 from objstore.replication.fragments.push import Delivery, FragmentPush, PushOutcome
@@ -24,8 +26,6 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import Engines
 from objstore.storage.replicas import ObjectReplica
-from objstore.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary, Holding
-from objstore.wire.replication.ssync import Purpose
 
 CONFIRMING = Purpose(is_confirming=True)
 

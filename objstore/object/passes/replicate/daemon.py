@@ -25,10 +25,7 @@ from functools import cached_property, partial
 from itertools import product
 from pathlib import Path
 
-from objstore.core.change_tokens import is_same
-from objstore.core.errors import DeviceUnavailable, DomainError
-from objstore.core.policy import Policies
-from objstore.daemon.pass_ import (
+from objstore.backend.daemon.pass_ import (
     DEFERRED,
     FAILURES,
     UNDELIVERED,
@@ -40,6 +37,12 @@ from objstore.daemon.pass_ import (
     RestRule,
     all_but,
 )
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.object_replication import RemoteHashes, ReplicateCalls
+from objstore.core.change_tokens import is_same
+from objstore.core.errors import DeviceUnavailable, DomainError
+from objstore.core.policy import Policies
+from objstore.core.wire.replication.summaries import PACKED_PARTITIONS_MAX, PARTITIONS_MAX, PartitionSummary
 from objstore.object.passes.drive_jobs import (
     ObjectBackfillJob,
     UnavailableDriveJob,
@@ -59,8 +62,6 @@ from objstore.object.passes.replicate.relink import RelinkJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.object.passes.unchanged import ObjectTokenCheckJob, UnchangedPartitions
-from objstore.peers.failure import NodeFailure
-from objstore.peers.object_replication import RemoteHashes, ReplicateCalls
 from objstore.replication.backfill import Backfill
 from objstore.replication.horizon import HorizonTracker
 from objstore.replication.losses.sweep import MarkerSweep
@@ -76,7 +77,6 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Engines
-from objstore.wire.replication.summaries import PACKED_PARTITIONS_MAX, PARTITIONS_MAX, PartitionSummary
 
 _log = logging.getLogger("objstore.object-replicator")
 _NOTHING_DONE = dict.fromkeys(("attempted", "hashmatch", "remove", "rsync", "success", "suffix_sync"), 0)

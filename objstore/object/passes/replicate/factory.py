@@ -3,19 +3,19 @@
 import logging
 from functools import partial
 
-from objstore.config.settings import reads
-from objstore.consistency.sync_state import SyncStateStore
-from objstore.daemon.context import DaemonContext
+from objstore.backend.consistency.sync_state import SyncStateStore
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.peers.exchange import BackendCaller
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Headers, NodeClient, Reply, Timeouts
+from objstore.backend.peers.object_replication import ReplicateCalls
+from objstore.core.wire.identity import cluster_id
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.daemon import HandoffOptions, ObjectReplicator
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
 from objstore.object.passes.replicate.transfer import ObjectTransfers
-from objstore.peers.exchange import BackendCaller
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Headers, NodeClient, Reply, Timeouts
-from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.backfill import Backfill
 from objstore.replication.horizon import horizon_tracker
 from objstore.replication.losses.carry import LossCarrier
@@ -26,11 +26,11 @@ from objstore.replication.objects.rsync import RsyncPush
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.replication.rsync_module import is_installed
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime.config.settings import reads
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.storage.engines import EngineContext, engines_for
-from objstore.wire.identity import cluster_id
 
 _log = logging.getLogger("objstore.object-replicator")
 

@@ -14,7 +14,7 @@ from functools import partial
 from itertools import chain
 from typing import Protocol
 
-from objstore.daemon.pass_ import FAILURES
+from objstore.backend.daemon.pass_ import FAILURES
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import TransferResult
 from objstore.replication.objects.drive_source import inventories

@@ -6,8 +6,8 @@ The replicator does this because its passes are frequent, and because it reads t
 import logging
 from dataclasses import dataclass
 
+from objstore.backend.daemon.pass_ import FAILURES, Counts, PassJob
 from objstore.core.errors import DomainError
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import Engine

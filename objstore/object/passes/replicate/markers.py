@@ -3,8 +3,8 @@
 import logging
 from dataclasses import dataclass
 
+from objstore.backend.daemon.pass_ import FAILURES, Counts, PassJob
 from objstore.core.errors import DomainError
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob
 from objstore.replication.losses.sweep import MarkerSweep
 from objstore.ring.model import Ring
 

@@ -9,11 +9,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
+from objstore.backend.daemon.pass_ import FAILURES, PassJob
+from objstore.backend.peers.failure import NodeFailure
 from objstore.core.errors import DomainError
-from objstore.daemon.pass_ import FAILURES, PassJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import ObjectTransfers
-from objstore.peers.failure import NodeFailure
 from objstore.replication.objects.bulk_push import PushResult
 from objstore.replication.objects.digest_exchange import MatchingPartition
 from objstore.replication.objects.packed_digests import Comparison, Summaries, compare, summarise_packed

@@ -7,10 +7,10 @@ import logging
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from objstore.backend.daemon.pass_ import DEFERRED, FAILURES, Counts, PassJob
 from objstore.core.errors import DomainError
 from objstore.core.part_power import PowerState
 from objstore.core.policy import policy_directory
-from objstore.daemon.pass_ import DEFERRED, FAILURES, Counts, PassJob
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads

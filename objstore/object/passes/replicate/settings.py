@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 
-from objstore.config.settings import SettingType, boolean, choice, decimal, number, setting
-from objstore.daemon.settings import WORKERS_DOC, WORKERS_MAX, DaemonSettings
+from objstore.backend.daemon.settings import WORKERS_DOC, WORKERS_MAX, DaemonSettings
 from objstore.replication.rsync_module import checked_module
+from objstore.runtime.config.settings import SettingType, boolean, choice, decimal, number, setting
 
 _handoff_delete = SettingType(
     lambda text: 0 if text.lower() == "auto" else _positive(text), "auto (every primary), or a whole number"

@@ -6,7 +6,7 @@ Otherwise, a pass over a thousand partitions would wait a thousand times for the
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from objstore.peers.failure import NodeFailure, name_of
+from objstore.backend.peers.failure import NodeFailure, name_of
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 

@@ -14,9 +14,9 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
+from objstore.backend.peers.failure import NodeFailure, name_of
+from objstore.backend.peers.object_replication import ReplicateCalls
 from objstore.core.hashing import HashSecrets
-from objstore.peers.failure import NodeFailure, name_of
-from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.objects.bulk_push import BulkPush, PushResult
 from objstore.replication.objects.drive_source import BandwidthLimit, DriveSource, inventories
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, batches

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Sequence
 
+from objstore.core.wire.container_update import ContainerUpdate, update_request
 from objstore.object.passes.update.plan import row_for_many
 from objstore.storage.outbox.pending_scan import AsyncPending
-from objstore.wire.container_update import ContainerUpdate, update_request
 
 Numbers = tuple[int, ...]
 """Positions in the rows of a batch."""

@@ -14,15 +14,20 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from objstore.config.settings import reads
+from objstore.backend.daemon.context import DaemonContext
+from objstore.backend.daemon.interleave import interleaved
+from objstore.backend.daemon.pace import Pacer
+from objstore.backend.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
+from objstore.backend.daemon.recon import QUARANTINED_ITEMS
+from objstore.backend.peers.container_rows import ContainerRows, RowResponse
+from objstore.backend.peers.node_client import NodeClient, Timeouts
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policies
-from objstore.daemon.context import DaemonContext
-from objstore.daemon.interleave import interleaved
-from objstore.daemon.pace import Pacer
-from objstore.daemon.pass_ import FAILURES, Counts, Pass, PassJob, PassReport, PassScope, RestRule, all_but
-from objstore.daemon.recon import QUARANTINED_ITEMS
+from objstore.core.wire.container_update import Redirect
+from objstore.core.wire.expiry_queue import ExpiryQueue
+from objstore.core.wire.request import POLICY_INDEX
 from objstore.http.client.peer_identity import current_identity
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.status import HTTPStatus
@@ -35,9 +40,6 @@ from objstore.object.passes.update.plan import UpdateDecision, container_of, dec
 from objstore.object.passes.update.resend import ResendRowsJob, RowResender
 from objstore.object.passes.update.settings import ObjectUpdaterSettings
 from objstore.object.passes.update.unreported import UnreportedRows
-from objstore.peers.container_rows import ContainerRows, RowResponse
-from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.fragments.containers import ContainerChecks
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.part_powers import part_powers
@@ -45,6 +47,7 @@ from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.runtime.config.settings import reads
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -56,9 +59,6 @@ from objstore.storage.outbox import pending
 from objstore.storage.outbox.intent_markers import boot_id
 from objstore.storage.outbox.pending_scan import AsyncPending, BadPendingFile, PendingWindow, windows
 from objstore.storage.quarantine import move_to_quarantine, quarantined
-from objstore.wire.container_update import Redirect
-from objstore.wire.expiry_queue import ExpiryQueue
-from objstore.wire.request import POLICY_INDEX
 
 _log = logging.getLogger("objstore.object-updater")
 

@@ -1,4 +1,4 @@
-"""Keeps a version out of the listing while its proxy can still withdraw its id (proxy/handlers/entry_additions.py).
+"""Keeps a version out of the listing while its proxy can still withdraw its id (server/handlers/entry_additions.py).
 
 A write that a majority has is never withdrawn. Replication brings any other to a majority, or replaces it.
 """
@@ -6,18 +6,18 @@ A write that a majority has is never withdrawn. Replication brings any other to 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from objstore.backend.peers.deletion_proof import is_majority
+from objstore.backend.peers.node_client import NodeClient, Reply
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.consistency.times import TIMES, timestamp_in
+from objstore.core.wire.object_read import CHANGED
+from objstore.core.wire.request import RESERVED_TOO, of_policy
 from objstore.object.passes.update.plan import is_new_version
-from objstore.peers.deletion_proof import is_majority
-from objstore.peers.node_client import NodeClient, Reply
 from objstore.ring.model import Ring
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.storage.outbox.pending_scan import AsyncPending
-from objstore.wire.consistency.times import TIMES, timestamp_in
-from objstore.wire.object_read import CHANGED
-from objstore.wire.request import RESERVED_TOO, of_policy
 
 WITHDRAWN_WITHIN_S = 900.0
 """A proxy aborts no write after a minute. The rest allows for a wrong clock."""

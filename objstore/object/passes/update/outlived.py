@@ -7,14 +7,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from objstore.backend.peers.deletion_proof import is_majority
+from objstore.backend.peers.fragment_calls import NamedObject
 from objstore.core.info import ADMITTED
 from objstore.core.timestamp import Timestamp
-from objstore.peers.deletion_proof import is_majority
-from objstore.peers.fragment_calls import NamedObject
+from objstore.core.wire import container_info
 from objstore.replication.fragments.containers import ContainerChecks
 from objstore.ring.model import Ring
 from objstore.storage.outbox.pending_scan import AsyncPending
-from objstore.wire import container_info
 
 
 class SiftedRows(NamedTuple):

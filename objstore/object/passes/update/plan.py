@@ -6,13 +6,13 @@ from dataclasses import dataclass, replace
 
 from objstore.core.entries import entry_id
 from objstore.core.errors import BadRequest
+from objstore.core.wire.container_update import UNSHARDED, ContainerUpdate, Redirect, decode
+from objstore.core.wire.request import POLICY_INDEX
+from objstore.core.wire.shard_range import may_hold_rows
 from objstore.object.updates.delivery import MAX_ROWS
 from objstore.object.updates.held_rows import HOLD_S
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.outbox.pending_scan import AsyncPending
-from objstore.wire.container_update import UNSHARDED, ContainerUpdate, Redirect, decode
-from objstore.wire.request import POLICY_INDEX
-from objstore.wire.shard_range import may_hold_rows
 
 
 def container_of(update: DeferredUpdate) -> str:

@@ -14,30 +14,30 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from objstore.consistency.quorum import majority
+from objstore.backend.consistency.quorum import majority
+from objstore.backend.daemon.audit_record import DAY_S
+from objstore.backend.daemon.pass_ import FAILURES, Counts, PassJob
+from objstore.backend.peers.container_rows import ContainerRows
+from objstore.backend.peers.node_client import NodeClient, Reply
+from objstore.backend.peers.shard_lookup import ShardLookup, ShardsUnknown
 from objstore.core.entries import entry_id
 from objstore.core.errors import BadRequest
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
-from objstore.daemon.audit_record import DAY_S
-from objstore.daemon.pass_ import FAILURES, Counts, PassJob
+from objstore.core.wire import container_info
+from objstore.core.wire.container_change import is_confirmed
+from objstore.core.wire.container_update import ContainerUpdate, update_request
+from objstore.core.wire.shard_routes import ShardRoutes
 from objstore.http.status import HTTPStatus
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.update.new_versions import WITHDRAWN_WITHIN_S
 from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.delivery import MAX_ROWS
-from objstore.peers.container_rows import ContainerRows
-from objstore.peers.node_client import NodeClient, Reply
-from objstore.peers.shard_lookup import ShardLookup, ShardsUnknown
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.reclaim import RECLAIM_AGE_S
-from objstore.wire import container_info
-from objstore.wire.container_change import is_confirmed
-from objstore.wire.container_update import ContainerUpdate, update_request
-from objstore.wire.shard_routes import ShardRoutes
 
 TURNS = 24
 """The number of turns in one interval. Each has several partitions, so that the rows of a container share requests."""

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from objstore.config.settings import decimal, number, setting, text
-from objstore.daemon.settings import WORKERS_DOC, WORKERS_MAX, DaemonSettings, Rate
+from objstore.backend.daemon.settings import WORKERS_DOC, WORKERS_MAX, DaemonSettings, Rate
+from objstore.runtime.config.settings import decimal, number, setting, text
 
 
 @dataclass(frozen=True)

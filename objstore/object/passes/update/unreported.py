@@ -15,6 +15,8 @@ from itertools import islice
 
 from objstore.core.hashing import HashSecrets
 from objstore.core.info import ADMITTED
+from objstore.core.wire.container_update import ContainerUpdate
+from objstore.core.wire.expiry_queue import ExpiryQueue
 from objstore.object.updates.stored_row import stored_values
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.fs import Fs
@@ -23,8 +25,6 @@ from objstore.storage.engine import CONTENT_TYPE, Engines, StoredPartition
 from objstore.storage.outbox import intent_markers, pending
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.replicas import DamagedObject, OpenReplica
-from objstore.wire.container_update import ContainerUpdate
-from objstore.wire.expiry_queue import ExpiryQueue
 
 _SCANNED_AHEAD = 100_000
 """Storing a row is slower than a client's write. A scan that waited for each row would find ever more new writes."""

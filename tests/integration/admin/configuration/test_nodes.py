@@ -7,6 +7,9 @@ import pytest
 
 from objstore.admin.configuration import register, replica
 from objstore.admin.configuration.node_files import NodeFiles
+from objstore.admin.node import config_follower, config_lease
+from objstore.admin.node.config_follower import ConfigFollower
+from objstore.admin.node.config_lease import LEASE_S, ConfigLease
 from objstore.admin.users.operations import LocalUsers
 from objstore.admin.users.removals import retire_removed
 from objstore.admin.users.user_file import NewUser, UserError, UserFile
@@ -14,12 +17,9 @@ from objstore.cluster.configuration.agreement import config_problems, local_summ
 from objstore.cluster.configuration.document import ClusterConfig
 from objstore.cluster.configuration.record import read_record
 from objstore.cluster.trust.cluster_key import ClusterKey, new_key
-from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
-from objstore.node import config_follower, config_lease
-from objstore.node.config_follower import ConfigFollower
-from objstore.node.config_lease import LEASE_S, ConfigLease
-from objstore.proxy.register import RegisterUnavailable
+from objstore.proxy.server.register import RegisterUnavailable
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.cluster import objstore

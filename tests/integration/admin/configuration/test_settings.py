@@ -10,9 +10,9 @@ from objstore.admin.configuration.catalog import SettingRefused, components, why
 from objstore.cluster.configuration.agreement import AGREED, config_problems, local_summary
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup.init import InitPlan, initialise
-from objstore.config.inifile import read_ini
 from objstore.console.api import settings as console_settings
 from objstore.console.api.request import AdminRequest
+from objstore.runtime.config.inifile import read_ini
 from objstore.runtime.disk.fs import Fs
 from tests.support.cluster import objstore
 

@@ -7,8 +7,8 @@ import pytest
 from objstore.cli.cluster.banner import LINKS_REGION, banner, region_for
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup import console_file
+from objstore.proxy.s3.settings import S3Settings
 from objstore.runtime.disk.fs import Fs
-from objstore.s3.settings import S3Settings
 from tests.support.cluster import objstore
 
 

@@ -11,6 +11,7 @@ import pytest
 from objstore.admin.drive_changes import ResolvedChange
 from objstore.admin.planned import LocalChange
 from objstore.admin.rings import RingAdmin
+from objstore.backend.consistency.sync_state import SyncState, SyncStateStore
 from objstore.cli.cluster.ring_changes import execute_change
 from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.cli.terminal import CommandError, Terminal
@@ -21,7 +22,6 @@ from objstore.cluster.rebalance.coordinator import VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.state.ring_manifest import RingSet
-from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock

@@ -20,7 +20,7 @@ from objstore.cluster.local.servers import scan_server
 from objstore.cluster.setup.ini_defaults import set_entries
 from objstore.cluster.state.members import read
 from objstore.cluster.trust import join_token as tokens
-from objstore.middleware.auth.tempauth.access_keys import KeyPair
+from objstore.proxy.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.server_certificate import certificate_names
 from tests.support.agents import Agents

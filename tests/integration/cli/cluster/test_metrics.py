@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from objstore.config.cluster import load_cluster
-from objstore.middleware.monitoring.metrics import metrics_token
+from objstore.proxy.middleware.monitoring.metrics import metrics_token
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.cluster import objstore
 
 

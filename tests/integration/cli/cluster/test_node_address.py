@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.admin.node.drive_keeper import DriveKeeper
 from objstore.cli.cluster import address_wait
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.formation.readdressing import commit_readdressing, finish_readdressing, plan_readdressing
@@ -18,11 +19,10 @@ from objstore.cluster.recovery.recovery_key import create_recovery_key
 from objstore.cluster.recovery.survey import _inspect
 from objstore.cluster.state import members
 from objstore.cluster.state.node_state import parse_cluster_view
-from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError
-from objstore.node.drive_keeper import DriveKeeper
 from objstore.ring.builder.file import load_builder
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process.table import objstore_processes
 from tests.integration.cluster.test_opening import DyingFs, Killed

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from objstore.cli.main import main
-from objstore.config.node_unit import NodeService, ServiceAccount, node_unit
+from objstore.runtime.config.node_unit import NodeService, ServiceAccount, node_unit
 
 ROOT = Path(__file__).parents[4]
 

@@ -8,14 +8,14 @@ from contextlib import ExitStack
 
 import pytest
 
+from objstore.backend.daemon import recon
 from objstore.cli.recon.checks import CHECKS, ReconOptions, auditor, clocks, diskusage
 from objstore.cli.recon.command import main
 from objstore.cli.recon.hosts import ReconHost, ReconResponse, sanitize_text
 from objstore.cli.recon.numbers import format_bytes, number_at, sum_auditor_stat, summary
 from objstore.core.part_power import HASH_BITS
-from objstore.daemon import recon
 from objstore.http.wsgi.response import Response
-from objstore.middleware.monitoring.recon import filter_factory
+from objstore.proxy.middleware.monitoring.recon import filter_factory
 from objstore.ring.formats.ring_file import save
 from objstore.ring.model import Ring, RingHeader
 from tests.support.http import running_server

@@ -9,11 +9,11 @@ import pytest
 from objstore.cli.terminal import CommandError
 from objstore.cli.tools.account_audit import main, parse_path
 from objstore.cli.tools.replica_probe import ReplicaProbe, tool_client, where
-from objstore.config.cluster import load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.identities import KEYED
 from tests.support.ports import PortBlock
 from tests.support.storage_nodes import StorageNodes, eventually

@@ -23,13 +23,13 @@ from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.state.members import MembersError, read
 from objstore.cluster.state.node_state import differing_rings
 from objstore.cluster.trust.channel import WrongCertificate
-from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
+from objstore.core.wire.identity import cluster_id
 from objstore.ring.formats.ring_file import load
 from objstore.ring.identity.drive_label import DriveLabel, read_labels, write_label
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import is_free
-from objstore.wire.identity import cluster_id
 from tests.support.agents import Agents
 from tests.support.objects import make_address, make_disk_engine, put
 

@@ -5,8 +5,8 @@ import pytest
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup.init import InitError, InitPlan, check_directory, initialise
-from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
+from objstore.runtime.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 
 

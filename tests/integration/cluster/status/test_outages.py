@@ -15,12 +15,12 @@ from objstore.cli.cluster.status import print_report
 from objstore.cli.terminal import Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.status import collect
-from objstore.config.cluster import load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.http.wsgi.readiness import ReadinessQuestion
-from objstore.proxy.readiness.service import ClusterReadiness
+from objstore.proxy.server.readiness.service import ClusterReadiness
 from objstore.ring.formats.ring_file import load, save
 from objstore.runtime import green
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.storage_nodes import KINDS, StorageNodes
 
 NODES = 4

@@ -4,8 +4,8 @@ import shutil
 
 import pytest
 
+from objstore.backend.consistency import sync_state
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.consistency import sync_state
 from objstore.ring.formats.ring_file import load
 
 NEW = {"action": "add", "node": "n1", "drive": "d2"}

@@ -6,24 +6,24 @@ import time
 
 import pytest
 
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers.node_client import Reply
+from objstore.backend.peers.queue_rows import QueueRows, direct_client
 from objstore.cli.tools import reconciler_enqueue
-from objstore.config.cluster import load_cluster
 from objstore.container.passes.reconcile.daemon import ContainerPolicies, ContainerReconciler
 from objstore.container.passes.reconcile.plan import DELETE_TYPE, PUT_TYPE, entry_name, queue_container
 from objstore.container.passes.reconcile.settings import ContainerReconcilerSettings
 from objstore.core.http.headers import environ_key
 from objstore.core.replicas import void_tombstone
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import EVERYTHING
-from objstore.db.container.misplaced import QUEUE_ACCOUNT
+from objstore.core.wire.container_update import ContainerUpdate
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import Response
-from objstore.peers.node_client import Reply
-from objstore.peers.queue_rows import QueueRows, direct_client
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.wire.container_update import ContainerUpdate
+from objstore.runtime.config.cluster import load_cluster
+from objstore.storage.db.container.misplaced import QUEUE_ACCOUNT
 from tests.support.clock import SimClock
 from tests.support.encryption import encrypting
 from tests.support.identities import KEYED

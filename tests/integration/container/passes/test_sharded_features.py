@@ -5,25 +5,25 @@ from contextlib import closing
 
 import pytest
 
-from objstore.account.passes.uploads import AccountUploadReaper
-from objstore.container.passes.lifecycle.discovery import BucketDiscovery
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers.queue_rows import direct_client
 from objstore.container.passes.reconcile.daemon import ContainerPolicies
 from objstore.core.names import RESERVED
 from objstore.core.snapshots import snapshots_container
 from objstore.core.uploads import hidden_container
-from objstore.daemon.pass_ import EVERYTHING
 from objstore.http.wsgi.internal_client import InternalClient
+from objstore.jobs.lifecycle.discovery import BucketDiscovery
+from objstore.jobs.reap.uploads import AccountUploadReaper
 from objstore.object.passes.dark_data import DarkData
 from objstore.object.passes.watchers import DELETE, KEEP, SeenObject, WatcherContext
-from objstore.peers.queue_rows import direct_client
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
-from tests.integration.account.passes import test_reap
 from tests.integration.cli.tools.test_account_audit import audit
 from tests.integration.container.passes.test_reconcile import WRONG, Misplacement
-from tests.integration.object.passes.test_expire import Expiry
+from tests.integration.jobs.expire.test_expire import Expiry
+from tests.integration.jobs.reap import test_reap
 from tests.support.database_replicas import Replicas, run_pass
 from tests.support.identities import KEYED
 from tests.support.moves import MoveWorld

@@ -5,13 +5,13 @@ from contextlib import closing
 
 import pytest
 
+from objstore.backend.daemon.sharding_reports import sharding_reports
 from objstore.cluster.health.rules import sharding_problem
 from objstore.container.passes.shard import planning
 from objstore.container.passes.shard.steps import MapChanged
 from objstore.core.errors import DomainError
 from objstore.core.names import VERSIONS_PREFIX, wsgi_of
 from objstore.core.stubs import BODIES_ACCOUNT
-from objstore.daemon.sharding_reports import sharding_reports
 from objstore.storage import promises
 from tests.support.damaged_nodes import damage_database
 from tests.support.database_replicas import Replicas

@@ -6,17 +6,17 @@ from contextlib import ExitStack
 
 import pytest
 
+from objstore.backend.peers.account_rows import AccountRows
+from objstore.backend.peers.node_client import NodeClient, Timeouts
 from objstore.container.passes.update.daemon import ContainerUpdater
 from objstore.core.object_row import ObjectRow
 from objstore.core.part_power import HASH_BITS
 from objstore.core.timestamp import Timestamp
-from objstore.db.container.broker import ContainerBroker
 from objstore.http.client.pool import ConnectionPool
-from objstore.peers.account_rows import AccountRows
-from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.db.container.broker import ContainerBroker
 from tests.replay.wire.sink import Sink
 from tests.support.backends import SECRETS
 from tests.support.databases import VECTORS, container_databases

@@ -4,10 +4,10 @@ import contextlib
 
 import pytest
 
+from objstore.backend.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
 from objstore.http.client import times_line
 from objstore.http.client.errors import PeerTimedOut
 from objstore.http.client.pool import ConnectionPool
-from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from tests.support.http import wait_until

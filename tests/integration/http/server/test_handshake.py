@@ -9,9 +9,13 @@ from functools import partial
 
 import pytest
 
+from objstore.admin.node.admission import is_public
 from objstore.cluster.trust.traffic_tls import tls_context
 from objstore.core.http.headers import environ_key
 from objstore.core.traffic import TrafficMode
+from objstore.core.wire.handshake import CHALLENGE, HELLO, NONCE_BYTES, Hello, accept_challenge, accept_hello
+from objstore.core.wire.identity import CLUSTER, TARGET
+from objstore.core.wire.protocol import OWN_PROTOCOL, PROTOCOL, PROTOCOL_HEADER
 from objstore.http.client.api import request
 from objstore.http.client.errors import AuthenticationFailed, PeerError, PeerTimedOut, WrongServer
 from objstore.http.client.peer_identity import ClusterIdentity
@@ -20,11 +24,7 @@ from objstore.http.client.refusals import PeerRefusals
 from objstore.http.protocol.head import head_bytes
 from objstore.http.server.handshake import ConnectionAdmission
 from objstore.http.server.limits import ServerLimits
-from objstore.node.admission import is_public
 from objstore.runtime import green, pauses
-from objstore.wire.handshake import CHALLENGE, HELLO, NONCE_BYTES, Hello, accept_challenge, accept_hello
-from objstore.wire.identity import CLUSTER, TARGET
-from objstore.wire.protocol import OWN_PROTOCOL, PROTOCOL, PROTOCOL_HEADER
 from tests.support.http import PATIENCE_S, RawClient, running_server
 from tests.support.identities import KEY, OPEN, FixedTraffic
 

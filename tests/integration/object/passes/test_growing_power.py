@@ -9,14 +9,15 @@ from io import StringIO
 
 import pytest
 
+from objstore.backend.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers import fragment_calls, object_replication
 from objstore.cli.tools.object_relinker import main
-from objstore.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.core.part_power import PowerState
 from objstore.core.policy import ErasureScheme
-from objstore.daemon.pass_ import EVERYTHING
+from objstore.core.wire.part_power import power_headers
 from objstore.object.passes.replicate.factory import factory
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
-from objstore.peers import fragment_calls, object_replication
 from objstore.replication import backfill
 from objstore.ring.formats.ring_file import load
 from objstore.ring.reload import ReloadingRing
@@ -26,7 +27,6 @@ from objstore.runtime.disk.drive_layout import read_layout
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive_power import DrivePower
-from objstore.wire.part_power import power_headers
 from tests.support.growing import advance_ring, strays
 from tests.support.packed import lower_threshold, write_only_files
 from tests.support.reconstruction import CodedDrives, daemon_context

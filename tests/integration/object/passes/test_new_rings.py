@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from objstore.consistency.sync_state import STALE_PARTITIONS
+from objstore.backend.consistency.sync_state import STALE_PARTITIONS
 from objstore.core.policy import ErasureScheme
 from objstore.object.passes import local_rings
 from objstore.object.passes.replicate import factory as replicate

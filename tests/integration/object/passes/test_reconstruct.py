@@ -7,19 +7,19 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers.fragment_calls import NamedObject
 from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import EVERYTHING
+from objstore.core.wire.consistency.times import SPREAD, TO, devices_in
+from objstore.core.wire.fragments import Fragment
+from objstore.core.wire.object_read import WRITTEN
+from objstore.core.wire.replication import fragments
 from objstore.object.passes.reconstruct import daemon, prepared
 from objstore.object.passes.reconstruct.jobs import FragmentRepairJob
-from objstore.peers.fragment_calls import NamedObject
 from objstore.replication import backfill
 from objstore.replication.objects.drive_source import BandwidthLimit
 from objstore.runtime.disk import change_tokens
-from objstore.wire.consistency.times import SPREAD, TO, devices_in
-from objstore.wire.fragments import Fragment
-from objstore.wire.object_read import WRITTEN
-from objstore.wire.replication import fragments
 from tests.support.clock import SimClock
 from tests.support.packed import write_only_files
 from tests.support.reconstruction import NEW, OLD, CodedDrives

@@ -6,12 +6,12 @@ from contextlib import closing
 import pytest
 
 from objstore.core.policy import ErasureScheme
+from objstore.core.wire.replication.records import parse_frame
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.replication import backfill
 from objstore.replication.fragments import local
 from objstore.runtime.disk import change_tokens
 from objstore.storage.packing import EMPTY_DIGEST
-from objstore.wire.replication.records import parse_frame
 from tests.support.packed import lower_threshold
 from tests.support.reconstruction import OLD, CodedDrives
 from tests.support.storage_nodes import StorageNodes

@@ -5,7 +5,7 @@ from typing import ClassVar
 
 import pytest
 
-from objstore.daemon.pass_ import EVERYTHING, PassReport, PassScope
+from objstore.backend.daemon.pass_ import EVERYTHING, PassReport, PassScope
 from objstore.object.passes.replicate.maintenance import MaintenanceJob
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.replication.objects.rsync import RsyncPush, RsyncResult

@@ -6,16 +6,16 @@ from array import array
 
 import pytest
 
-from objstore.daemon.pass_ import PassReport
+from objstore.backend.daemon.pass_ import PassReport
+from objstore.backend.peers.failure import NodeFailure
+from objstore.core.wire.replication import summaries
+from objstore.core.wire.replication.change_tokens import CONTENT_TYPE
 from objstore.object.passes.local_rings import ObjectRings
-from objstore.peers.failure import NodeFailure
 from objstore.replication.objects import digest_exchange
 from objstore.ring.formats.ring_file import save
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk import change_tokens
-from objstore.wire.replication import summaries
-from objstore.wire.replication.change_tokens import CONTENT_TYPE
 from tests.support.clock import SimClock
 from tests.support.replication import RECENT, make_replicator, run_pass
 

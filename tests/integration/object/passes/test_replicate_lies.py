@@ -2,11 +2,11 @@
 
 import pytest
 
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers.failure import NodeFailure
 from objstore.core.http.headers import environ_key
-from objstore.daemon.pass_ import EVERYTHING
-from objstore.peers.failure import NodeFailure
-from objstore.wire.replication import records
-from objstore.wire.replication.replicate_objects import encode
+from objstore.core.wire.replication import records
+from objstore.core.wire.replication.replicate_objects import encode
 from tests.support.clock import SimClock
 from tests.support.replication import make_replicator, run_pass
 

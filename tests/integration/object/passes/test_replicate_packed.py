@@ -8,6 +8,10 @@ import pytest
 
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import follow_up_timestamp
+from objstore.core.wire.consistency import backfill
+from objstore.core.wire.consistency.promise import WritePropagation
+from objstore.core.wire.replication import records, summaries
+from objstore.core.wire.replication.change_tokens import CONTENT_TYPE as TOKENS
 from objstore.object.consistency import aborted_writes, write_notes
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.passes.local_rings import ObjectRings
@@ -19,10 +23,6 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk import change_tokens
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.log import Transaction
-from objstore.wire.consistency import backfill
-from objstore.wire.consistency.promise import WritePropagation
-from objstore.wire.replication import records, summaries
-from objstore.wire.replication.change_tokens import CONTENT_TYPE as TOKENS
 from tests.support.objects import copy_files
 from tests.support.packed import LARGE
 from tests.support.replication import RECENT, Copies, make_replicator, run_pass

@@ -6,24 +6,24 @@ from contextlib import closing
 
 import pytest
 
+from objstore.backend.daemon.pass_ import EVERYTHING
+from objstore.backend.peers.exchange import BackendRequest
 from objstore.container.passes.update import daemon as container_updater
 from objstore.container.passes.update.settings import ContainerUpdaterSettings
 from objstore.core.entries import entry_name
 from objstore.core.info import ADMITTED
 from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import EVERYTHING
+from objstore.core.wire.container_change import ABANDONED_S
+from objstore.core.wire.entries import KEYED
+from objstore.core.wire.request import RESERVED_TOO
 from objstore.object.passes.update import daemon as object_updater
 from objstore.object.passes.update.resend import TURNS, is_due
 from objstore.object.passes.update.settings import ObjectUpdaterSettings
-from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency import row_quorum
-from objstore.proxy.write.batched_write import BatchedWrite
-from objstore.proxy.write.update_targets import plan_without_targets
+from objstore.proxy.server.consistency import row_quorum
+from objstore.proxy.server.write.batched_write import BatchedWrite
+from objstore.proxy.server.write.update_targets import plan_without_targets
 from objstore.runtime.clock import SystemClock
-from objstore.wire.container_change import ABANDONED_S
-from objstore.wire.entries import KEYED
-from objstore.wire.request import RESERVED_TOO
 from tests.support.damaged_nodes import damage_database
 from tests.support.packed import write_only_files
 from tests.support.reconstruction import CodedDrives, daemon_context

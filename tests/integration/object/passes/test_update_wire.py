@@ -11,12 +11,12 @@ from urllib.parse import unquote
 
 import pytest
 
+from objstore.backend.peers.container_rows import ContainerRows
+from objstore.backend.peers.node_client import NodeClient, Timeouts
 from objstore.core.part_power import HASH_BITS
 from objstore.core.timestamp import Timestamp
 from objstore.http.client.pool import ConnectionPool
 from objstore.object.passes.update.daemon import ObjectUpdater
-from objstore.peers.container_rows import ContainerRows
-from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from objstore.config.cluster import load_cluster
+from objstore.backend.peers.failure import NodeFailure
+from objstore.backend.peers.node_client import Reply
 from objstore.core.timestamp import ZERO
 from objstore.object.passes.dark_data import DarkData, classify_object
 from objstore.object.passes.watchers import (
@@ -18,9 +19,8 @@ from objstore.object.passes.watchers import (
     WatcherContext,
     load_watchers,
 )
-from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime.config.cluster import load_cluster
 from objstore.storage.engine import Absent
 from objstore.storage.inspection import packed_records, packed_records_at
 from tests.support.auditing import AT, audit, make_auditor

@@ -5,12 +5,12 @@ import socket
 
 import pytest
 
+from objstore.backend.peers.unresponsive import UnresponsiveServers
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.container_update import ContainerUpdate
 from objstore.http.client.errors import ConnectFailed, ConnectTimedOut, PeerBroken, PeerTimedOut
 from objstore.object.updates.delivery import ContainerReplica, HttpPeers, RowDelivery
-from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime.green import Future, sleep, spawn
-from objstore.wire.container_update import ContainerUpdate
 from tests.support.clock import SimClock
 from tests.support.identities import OPEN
 from tests.support.limits import Frozen

@@ -3,10 +3,10 @@
 from contextlib import closing
 from pathlib import Path
 
-from objstore.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.backend.consistency.sync_state import SyncStateStore, mark_stale
+from objstore.core.wire.consistency import backfill
 from objstore.replication.backfill import Backfill
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.consistency import backfill
 from tests.support.database_replicas import Replicas
 from tests.support.storage_nodes import StorageNodes
 

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from objstore.peers.database_replication import CallSucceeded, DatabaseLocation, DatabasePeers
+from objstore.backend.peers.database_replication import CallSucceeded, DatabaseLocation, DatabasePeers
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from tests.support.database_replicas import Replicas, rows
 from tests.support.storage_nodes import StorageNodes

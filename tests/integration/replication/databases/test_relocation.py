@@ -7,17 +7,17 @@ from pathlib import Path
 
 import pytest
 
-from objstore.daemon.pass_ import DEFERRED, FAILURES
-from objstore.db import on_disk
-from objstore.db.container import sync_links
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.database import Database
-from objstore.db.pending.journal import pending_bytes
+from objstore.backend.daemon.pass_ import DEFERRED, FAILURES
 from objstore.replication.databases.relocation import relocate
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import save
 from objstore.runtime import green
 from objstore.runtime.disk.drive_layout import read_layout
+from objstore.storage.db import on_disk
+from objstore.storage.db.container import sync_links
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.database import Database
+from objstore.storage.db.pending.journal import pending_bytes
 from tests.support.database_replicas import ACCOUNT, Replicas, at, rows, run_pass
 from tests.support.databases import NOW
 from tests.support.sharder import ShardWorld

@@ -10,12 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassScope
-from objstore.db import live_copy
-from objstore.db.merge import ContainerRow
+from objstore.backend.daemon.pass_ import EVERYTHING, FAILURES, PassScope
+from objstore.backend.peers import database_replication
+from objstore.backend.peers.database_replication import DatabaseLocation
 from objstore.http.client.api import request
-from objstore.peers import database_replication
-from objstore.peers.database_replication import DatabaseLocation
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.jobs import DatabaseJob
 from objstore.replication.databases.plan import PeerStatus
@@ -23,6 +21,8 @@ from objstore.ring.model import Ring
 from objstore.runtime.concurrency.background_steps import BackgroundSteps
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.db import live_copy
+from objstore.storage.db.merge import ContainerRow
 from tests.support.clock import SimClock
 from tests.support.database_replicas import Replicas, at, rows
 from tests.support.storage_nodes import StorageNodes
@@ -122,7 +122,7 @@ def test_the_receiver_learns_the_size_of_a_large_file_for_the_floor_of_its_pause
 
 @pytest.mark.parametrize("position", [0, 1], ids=["its original", "a third replica"])
 def test_a_new_copy_sends_a_peer_only_the_rows_that_it_may_lack(containers, monkeypatch, position):
-    monkeypatch.setattr("objstore.db.sync_points._COPIED_ROWS_MIN", 1)
+    monkeypatch.setattr("objstore.storage.db.sync_points._COPIED_ROWS_MIN", 1)
     (nodes, partition), (first, _) = containers.order(), containers.make_all(count=2)
     first.add_many(rows("a", "b", "c"))
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from objstore.db.replication.outbound import local_state
 from objstore.replication.databases.file_transfer import DatabaseFileSender
 from objstore.replication.databases.plan import PeerStatus
 from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.databases.sender import DatabaseSender, RowLimits
+from objstore.storage.db.replication.outbound import local_state
 from tests.support.backends import POLICIES
 from tests.support.clock import SimClock
 from tests.support.databases import make_account, make_container, row, time_of

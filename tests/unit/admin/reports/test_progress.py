@@ -3,10 +3,10 @@
 import pytest
 
 from objstore.admin.reports.progress_monitor import DriveTransfer
+from objstore.backend.daemon import recon
 from objstore.cluster.health.backfill import PartitionStates
 from objstore.cluster.health.rules import DriveSnapshot
 from objstore.cluster.status.progress import FillProgress, drive_progress, progress_lines, progress_rows
-from objstore.daemon import recon
 from objstore.runtime.disk.partition_tree import bytes_of_partitions
 from objstore.storage.inspection import OccupiedSpace
 

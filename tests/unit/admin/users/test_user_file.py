@@ -1,7 +1,7 @@
 import pytest
 
 from objstore.admin.users.user_file import NewUser, UserError, UserFile, parse_name
-from objstore.config.errors import ConfigError
+from objstore.runtime.config.errors import ConfigError
 from objstore.runtime.disk.fs import Fs
 
 TEXT = """\

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from objstore.cli.tools import account_info, container_info
-from objstore.db import metadata as meta
-from objstore.wire.shard_range import ShardRange
+from objstore.core.wire.shard_range import ShardRange
+from objstore.storage.db import metadata as meta
 from tests.support.databases import (
     NOW,
     VECTORS,

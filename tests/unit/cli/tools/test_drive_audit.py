@@ -6,8 +6,8 @@ import time
 
 import pytest
 
+from objstore.backend.daemon import recon
 from objstore.cli.tools.drive_audit import drives_below, evaluate_drives, main, unmount
-from objstore.daemon import recon
 
 MOUNTS = [
     ("/dev/sda1", "/"),

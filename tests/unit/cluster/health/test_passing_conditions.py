@@ -2,6 +2,7 @@
 
 import pytest
 
+from objstore.backend.daemon.failure_history import LastingFailures
 from objstore.cluster.health.availability import DOWN_AFTER_S, DriveAccess, ProbeResult, late_probes
 from objstore.cluster.health.diagnosis import step_for
 from objstore.cluster.health.rules import (
@@ -15,7 +16,6 @@ from objstore.cluster.state.change_steps import ChangeSteps, steps_of
 from objstore.cluster.status.changes import change_row
 from objstore.cluster.status.collect import process_snapshots
 from objstore.cluster.status.late_probes import FILE_NAME, FORGET_AFTER_S, late_places
-from objstore.daemon.failure_history import LastingFailures
 
 NOW_S = 1_000_000
 PLACE = ("10.0.0.2", 6200), "d1"

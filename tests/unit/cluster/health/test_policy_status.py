@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from objstore.backend.daemon.reconstruction_report import FragmentHealth, ReconstructionReport, combined_report
 from objstore.cluster.health.diagnosis import request_impact
 from objstore.cluster.health.rules import ClusterSnapshot, StaleReplicas, health_problems, overall_health
 from objstore.cluster.status.collect import available_replica_counts
 from objstore.cluster.status.policies import fragment_problems, policy_lines, policy_rows
 from objstore.core.disks import DriveDisks
 from objstore.core.policy import ErasureScheme, Policies, Policy
-from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport, combined_report
 from objstore.ring.model import Move, Ring
 from tests.support.ring_holder import PORTS, make_builder, node
 

@@ -8,8 +8,8 @@ import pytest
 from objstore.cluster.health.availability import DriveAccess, ProbeResult, largest_uploads, with_full_drives
 from objstore.cluster.status.certificates import finding_of
 from objstore.core.policy import ErasureScheme
+from objstore.core.wire.probe import DriveSpace
 from objstore.runtime.net.server_certificate import CertificateFacts
-from objstore.wire.probe import DriveSpace
 
 NOW = datetime(2027, 1, 1, tzinfo=UTC)
 

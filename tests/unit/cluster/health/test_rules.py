@@ -4,6 +4,7 @@ from array import array
 
 import pytest
 
+from objstore.backend.daemon.failure_history import LastingFailures
 from objstore.cluster.health.rules import (
     EMPTY_BESIDE,
     NEAR_FULL,
@@ -26,7 +27,6 @@ from objstore.cluster.health.rules import (
     overall_health,
 )
 from objstore.core.part_power import HASH_BITS
-from objstore.daemon.failure_history import LastingFailures
 from objstore.ring.model import Ring, RingHeader
 from tests.support.rings import make_device, make_ring
 

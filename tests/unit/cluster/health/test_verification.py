@@ -2,9 +2,9 @@
 
 import pytest
 
+from objstore.backend.daemon.audit_record import DAY_S, Verification
 from objstore.cluster.health.rules import ClusterSnapshot, DriveSnapshot, OtherNodes, health_problems
 from objstore.cluster.status.verification import local_verification, verification_lines
-from objstore.daemon.audit_record import DAY_S, Verification
 
 
 def drive(node, days=None, left_days=20):

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from objstore.backend.daemon.failure_history import LastingFailures
 from objstore.cluster.health.diagnosis import PHRASE_STEPS, STEPS
 from objstore.cluster.health.rules import (
     ClusterSnapshot,
@@ -15,8 +16,7 @@ from objstore.cluster.health.rules import (
     health_problems,
 )
 from objstore.cluster.health.wording import daemon_work, with_short_accounts
-from objstore.config.factories import DAEMON_GROUP, installed
-from objstore.daemon.failure_history import LastingFailures
+from objstore.runtime.config.factories import DAEMON_GROUP, installed
 
 KINDS = ("account", "container", "object")
 INTERNAL = re.compile(r"AUTH_|container|partition|handoff|-server|\b(replicator|reconstructor|auditor|updater|reaper)")

@@ -17,8 +17,8 @@ from objstore.cluster.rebalance.changes import AddDrives, NewDrive
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state import members
 from objstore.cluster.state.members import ClusterMember, Members
-from objstore.config.server import ServerSettings
 from objstore.ring.formats.ring_file import save
+from objstore.runtime.config.server import ServerSettings
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
 from tests.support.ring_holder import make_etc, node

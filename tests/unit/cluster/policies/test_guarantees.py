@@ -5,13 +5,13 @@ from itertools import combinations
 
 import pytest
 
+from objstore.backend.consistency.fault_tolerance import database_replicas_for, fewest_available
+from objstore.backend.consistency.quorum import fragment_write_quorum, majority, quorum_size
 from objstore.cluster.policies.advice import recommended_scheme, refusal_with_advice, uniform_devices
 from objstore.cluster.policies.definition import PolicyDefinition, parse_scheme
 from objstore.cluster.policies.guarantees import predicted_guarantees, scheme_text
 from objstore.cluster.policies.layout import measured_layout
 from objstore.cluster.setup.new_rings import RingPlan, first_builder
-from objstore.consistency.fault_tolerance import database_replicas_for, fewest_available
-from objstore.consistency.quorum import fragment_write_quorum, majority, quorum_size
 from objstore.ring.model import Move
 
 TB = 10**12

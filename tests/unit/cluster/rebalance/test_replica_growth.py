@@ -18,10 +18,10 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.cluster.setup.ini_templates import swift_conf
 from objstore.cluster.status.policies import replica_advice
-from objstore.config.cluster import load_cluster
 from objstore.core.policy import ErasureScheme
 from objstore.ring.builder.file import load_builder, save_builder
 from objstore.ring.formats.ring_file import load, save
+from objstore.runtime.config.cluster import load_cluster
 from tests.support.clock import SimClock
 from tests.support.recording_fs import PowerCut, RecordingFs
 from tests.support.ring_holder import PORTS, RINGS, make_erasure_etc, make_etc, node

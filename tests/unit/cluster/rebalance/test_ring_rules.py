@@ -3,6 +3,7 @@ moves themselves."""
 
 import pytest
 
+from objstore.backend.consistency.fault_tolerance import slots_per_node
 from objstore.cluster.rebalance.changes import (
     AddDrives,
     Continue,
@@ -15,7 +16,6 @@ from objstore.cluster.rebalance.changes import (
 )
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.plan import DriveUsage
-from objstore.consistency.fault_tolerance import slots_per_node
 from objstore.core.policy import ErasureScheme, Policy
 from objstore.ring.formats.ring_file import load, save
 from objstore.ring.policy_rings import policy_ring, ring_mismatch

@@ -2,10 +2,10 @@ import pytest
 
 from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.setup import ini_templates
-from objstore.config.factories import DAEMON_GROUP, installed
-from objstore.config.filters import default_pipeline
-from objstore.config.inifile import read_ini
-from objstore.config.report import check, pipeline
+from objstore.runtime.config.factories import DAEMON_GROUP, installed
+from objstore.runtime.config.filters import default_pipeline
+from objstore.runtime.config.inifile import read_ini
+from objstore.runtime.config.report import check, pipeline
 
 
 @pytest.fixture(params=["proxy", *STORAGE_KINDS])

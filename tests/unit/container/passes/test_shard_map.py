@@ -10,7 +10,7 @@ from objstore.container.passes.shard import planning
 from objstore.container.passes.shard.settings import ContainerSharderSettings
 from objstore.container.passes.shard.shard_map import RANGES_MAX, ShardMap, StepKind, is_cover
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.wire.shard_range import ShardState
+from objstore.core.wire.shard_range import ShardState
 
 ROOT = "AUTH_a/c"
 NOW = Timestamp.from_seconds(1000)

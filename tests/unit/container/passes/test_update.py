@@ -5,13 +5,13 @@ import time
 
 import pytest
 
+from objstore.backend.daemon.pass_ import EVERYTHING, PassScope
 from objstore.container.passes.update import daemon
 from objstore.container.passes.update.change_tracker import DatabaseChangeTracker
 from objstore.container.passes.update.daemon import ContainerUpdater
-from objstore.daemon.pass_ import EVERYTHING, PassScope
-from objstore.db.location import CONTAINERS, Location
-from objstore.db.on_disk import FileSignature, file_signature
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.db.location import CONTAINERS, Location
+from objstore.storage.db.on_disk import FileSignature, file_signature
 from tests.support.clock import SimClock
 from tests.support.databases import SECRETS, container_databases, make_container, row, time_of
 from tests.support.passes import make_runner

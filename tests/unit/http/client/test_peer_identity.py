@@ -6,6 +6,9 @@ from contextvars import Context
 import pytest
 
 from objstore.core.hashing import HashSecrets
+from objstore.core.wire.consistency.times import CONSISTENCY
+from objstore.core.wire.identity import CLUSTER, REFUSED, cluster_id
+from objstore.core.wire.protocol import PROTOCOL, PROTOCOL_HEADER
 from objstore.http.client.errors import PeerTimedOut, WrongServer
 from objstore.http.client.peer_identity import (
     RECHECK_S,
@@ -15,9 +18,6 @@ from objstore.http.client.peer_identity import (
     calling_as,
     current_identity,
 )
-from objstore.wire.consistency.times import CONSISTENCY
-from objstore.wire.identity import CLUSTER, REFUSED, cluster_id
-from objstore.wire.protocol import PROTOCOL, PROTOCOL_HEADER
 from tests.support.identities import OPEN
 
 CURRENT = {CLUSTER: "a" * 16, PROTOCOL_HEADER: PROTOCOL}

@@ -9,7 +9,7 @@ from hashlib import md5
 
 import pytest
 
-from objstore.daemon.pass_ import EVERYTHING, PassScope
+from objstore.backend.daemon.pass_ import EVERYTHING, PassScope
 from objstore.object.passes.audit.settings import ObjectAuditorSettings
 from objstore.runtime.checksum import hasher
 from objstore.runtime.disk.fs import Fs

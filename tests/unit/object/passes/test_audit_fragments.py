@@ -7,8 +7,8 @@ import random
 import pytest
 
 from objstore.cli.tools import object_info
+from objstore.core.wire.fragments import OBJECT_ETAG, OBJECT_LENGTH, SCHEME, Fragment
 from objstore.storage.resolve import versions_of
-from objstore.wire.fragments import OBJECT_ETAG, OBJECT_LENGTH, SCHEME, Fragment
 from tests.support.auditing import AT, audit, make_auditor
 from tests.support.clock import SimClock
 from tests.support.fragments import erasure_policies, prepared, real_archive, store_fragment

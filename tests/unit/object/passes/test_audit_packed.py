@@ -5,8 +5,8 @@ import random
 
 import pytest
 
+from objstore.backend.daemon.pass_ import EVERYTHING, PassScope
 from objstore.core.policy import PACKED_ENGINE, Policies, Policy
-from objstore.daemon.pass_ import EVERYTHING, PassScope
 from objstore.object.passes.audit.daemon import ExtentAuditJob, ObjectAuditor
 from objstore.object.passes.audit.settings import ObjectAuditorSettings
 from objstore.runtime.disk.devices import Devices

@@ -5,10 +5,10 @@ import os
 
 import pytest
 
+from objstore.backend.peers.container_rows import RowResponse
 from objstore.core.policy import Policies, Policy
 from objstore.object.passes.update.daemon import ObjectUpdater
 from objstore.object.passes.update.unreported import UnreportedRows
-from objstore.peers.container_rows import RowResponse
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout

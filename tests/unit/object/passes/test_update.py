@@ -5,16 +5,16 @@ import os
 
 import pytest
 
+from objstore.backend.daemon.pass_ import EVERYTHING, PassScope
+from objstore.backend.peers.container_rows import RowResponse
 from objstore.core.policy import Policies, Policy
-from objstore.daemon.pass_ import EVERYTHING, PassScope
+from objstore.core.wire.container_update import Redirect
 from objstore.object.passes.update.daemon import EMPTY_AGE_S, ObjectUpdater, UpdaterLimits
-from objstore.peers.container_rows import RowResponse
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.outbox import pending
 from objstore.storage.outbox.pending import DeferredUpdate, decode
-from objstore.wire.container_update import Redirect
 from tests.support.clock import SimClock
 from tests.support.objects import SECRETS, ts
 from tests.support.passes import make_runner

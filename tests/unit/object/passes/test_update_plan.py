@@ -1,11 +1,11 @@
 import pytest
 
+from objstore.core.wire.container_update import Redirect
 from objstore.object.passes.update.oldest import OldestPending
 from objstore.object.passes.update.plan import UpdateDecision, decide, groups, row_for_many
 from objstore.object.updates.delivery import MAX_ROWS
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.outbox.pending_scan import AsyncPending
-from objstore.wire.container_update import Redirect
 from tests.support.objects import ts
 
 HEADERS = {"x-timestamp": ts(5).internal, "x-size": "3", "x-content-type": "text/x", "x-etag": "e"}

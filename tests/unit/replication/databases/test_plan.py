@@ -2,6 +2,7 @@
 
 import pytest
 
+from objstore.core.wire.shard_range import ShardRange, ShardState
 from objstore.replication.databases.plan import (
     InSync,
     PeerStatus,
@@ -13,7 +14,6 @@ from objstore.replication.databases.plan import (
     may_send_rows,
     plan,
 )
-from objstore.wire.shard_range import ShardRange, ShardState
 
 A, B = "a" * 32, "b" * 32
 T = "1700000000.00000"

@@ -6,14 +6,14 @@ import shutil
 
 import pytest
 
-from objstore.db.container.broker import ContainerBroker
-from objstore.db.container.sync_links import linked
-from objstore.db.replication import inbound
-from objstore.db.replication.policy_conflict import PolicyClaim, winner
-from objstore.db.sync_points import sync_points
+from objstore.core.wire.replication.replicate_database import FilePiece
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.replication.replicate_database import FilePiece
+from objstore.storage.db.container.broker import ContainerBroker
+from objstore.storage.db.container.sync_links import linked
+from objstore.storage.db.replication import inbound
+from objstore.storage.db.replication.policy_conflict import PolicyClaim, winner
+from objstore.storage.db.sync_points import sync_points
 from tests.support.backends import SECRETS, account_server, container_server
 from tests.support.clock import SimClock
 from tests.support.databases import container_databases
@@ -210,7 +210,7 @@ def test_rsync_then_merge_keeps_rows_of_both(app, tmp_path):
 
 @pytest.mark.parametrize(("point", "expected"), [(2, ["c"]), (9, ["a", "b", "c"])], ids=["known", "invalid"])
 def test_a_large_replica_merges_only_the_rows_after_the_files_sync_point(app, tmp_path, monkeypatch, point, expected):
-    monkeypatch.setattr("objstore.db.replication.inbound._MERGED_AGAIN_MAX", 1)
+    monkeypatch.setattr("objstore.storage.db.replication.inbound._MERGED_AGAIN_MAX", 1)
     other, other_rpc = "/sdb2/7/AUTH_a/c", f"/sdb2/7/{HASH}"
     assert call(app, "PUT", other, {"x-timestamp": T(40)}).status == 201
     put_rows(app, "a", "b", "c", path=other, at=50)

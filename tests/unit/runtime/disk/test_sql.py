@@ -8,8 +8,8 @@ from contextlib import closing
 import apsw
 import pytest
 
-from objstore.db.connection import connect, is_busy, is_corrupt, is_missing
 from objstore.runtime.disk.sql import WRONG_CHECKSUM, Connection, result_code
+from objstore.storage.db.connection import connect, is_busy, is_corrupt, is_missing
 
 FETCHES = {
     "iteration": list,

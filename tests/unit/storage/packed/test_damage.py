@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import pytest
 
-from objstore.consistency.sync_state import SyncState, SyncStateStore
+from objstore.backend.consistency.sync_state import SyncState, SyncStateStore
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed import records, recovery

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from objstore.consistency.sync_state import mark_stale
+from objstore.backend.consistency.sync_state import mark_stale
 from objstore.core.errors import DeviceUnavailable
 from objstore.runtime.disk.fs import Fs
 from tests.support.packed import (

@@ -5,11 +5,11 @@ import errno
 import pytest
 
 from objstore.core.errors import InsufficientStorage, LostPromise, Promised
+from objstore.core.wire.consistency.promise import WriteOrder
 from objstore.runtime.checksum import crc32c
 from objstore.storage.packed import tail
 from objstore.storage.packed.compaction import MERGE_AFTER_S
 from objstore.storage.promises import HELD_S, KEPT_S, Promise
-from objstore.wire.consistency.promise import WriteOrder
 from tests.support.objects import ts
 from tests.support.packed import LARGE, NOW, address, body_of, maintain, remove_index, store, volumes
 from tests.support.recording_fs import RecordingFs

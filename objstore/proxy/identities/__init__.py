@@ -1,1 +1,0 @@
-"""Storage and caching of the IAM directories of accounts (authz/iam/)."""

@@ -1,0 +1,1 @@
+"""Storage and caching of the IAM directories of accounts (proxy/authz/iam/)."""

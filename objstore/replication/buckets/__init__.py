@@ -1,4 +1,0 @@
-"""The parts of bucket replication that proxies and the daemon share: the rows of a bucket, the state, and the status.
-
-The daemon is in container/passes/copier/. See doc/decisions/0063-following-buckets.md.
-"""

@@ -1,4 +1,0 @@
-"""The IAM API on the S3 endpoint, and the sessions of roles. The directories that it changes are in authz/iam/.
-
-Source: docs.aws.amazon.com/IAM/latest/APIReference/
-"""
