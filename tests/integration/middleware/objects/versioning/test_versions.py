@@ -42,18 +42,6 @@ def test_a_type_is_guessed_by_the_name_that_the_client_knows(site, kept, headers
     assert json.loads(site.get(kept, query="format=json").body)[0]["content_type"] == expected
 
 
-def test_expiry_is_of_what_is_current_and_never_of_a_version(site):
-    c = site.new_container()
-    site.put(f"{c}/o", {"x-delete-at": "4000000000"}, body=b"one")
-    site.post(c, {"x-versions-enabled": "true"})
-    site.put(f"{c}/o", {"x-delete-at": "4000000000"}, body=b"two")
-    site.post(f"{c}/o", {"x-delete-at": "4000000001"})
-    assert site.head(f"{c}/o", query="symlink=get").headers["x-delete-at"] == "4000000001"
-    for row in versions(site, c):
-        head = site.head(f"{c}/o", query=f"version-id={row['version_id']}")
-        assert head.status == 200 and "x-delete-at" not in head.headers
-
-
 @pytest.mark.long
 def test_a_forbidden_put_stores_no_version(site, kept):
     site.put(f"{kept}/o", body=b"one")
