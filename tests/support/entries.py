@@ -1,5 +1,6 @@
 """A bucket with versions, and everything that its clients can observe."""
 
+from objstore.core.names import wsgi_of
 from tests.support.object_lock import versioning
 
 
@@ -52,7 +53,7 @@ class VersionedBucket:
         """Returns the listings, and the response to every GET."""
         versions, shown = self.versions(), {}
         for key, version in {*((each[0], None) for each in versions), *(each[:2] for each in versions)}:
-            shown[key, version] = shown_of(self("GET", key, f"versionId={version}" if version else ""))
+            shown[key, version] = shown_of(self("GET", wsgi_of(key), f"versionId={version}" if version else ""))
         return versions, self.objects(), shown
 
 
