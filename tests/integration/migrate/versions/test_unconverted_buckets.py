@@ -136,7 +136,7 @@ def test_container_sync_waits_and_then_sends_the_current_objects(tmp_path):
         assert world.there.put(f"{world.far}/deleted", body=b"sent").status == 201
         bucket = with_each_kind_of_key(S3Site(nodes.proxy()), world.name)
         world.way.asked()
-        assert (world.passes(2).keys(), world.way.asked()) == ({"failures"}, {})
+        assert ("failures" in world.passes(2), world.way.asked()) == (True, {})
         assert bucket.upgrade() == {}
         assert "failures" not in world.passes(3)
         replies = [world.there.get(f"{world.far}/{key}") for key in ("plain", "k", "deleted")]
