@@ -202,13 +202,16 @@ class ObjectRequest(NamedTuple):
         environ = internal_environ(self.environ, method, path_of(self.path), parameters, **headers)
         return self._replace(environ=environ, version_id=version_id)
 
-    def listing(self, parameters: Mapping[str, str], *, of_entries: bool = False) -> ObjectRequest:
+    def listing(
+        self, parameters: Mapping[str, str], *, of_entries: bool = False, is_authorized_as_this: bool = False
+    ) -> ObjectRequest:
         """Returns a listing with other parameters, whose caller takes its rows.
 
         of_entries: The listing may name entries, and is still authorized as the original one. It shows every row that
         it reads, so its page never ends early.
+        is_authorized_as_this: The other parameters do not change which permission it needs.
         """
-        if of_entries:
+        if of_entries or is_authorized_as_this:
             keep_operation(self.environ)
         text = urlencode(parameters, errors="surrogateescape")
         environ = {**self.environ, "QUERY_STRING": text, keys.ACCEPTS_ROWS: True}

@@ -21,7 +21,6 @@ from objstore.proxy.adapter.bound import BoundStore
 from objstore.proxy.adapter.listing_rows import VERSION_PARAMETERS, pop_parameters, pop_version_parameters
 from objstore.proxy.adapter.request import ObjectRequest
 from objstore.proxy.adapter.store import ObjectStore
-from objstore.proxy.authz.request_parser import keep_operation
 
 _SPARE_ROWS = 3
 """The rows that a page may read without showing them: that of the marker, and null entries at both ends."""
@@ -93,8 +92,7 @@ def of_versions(store: ObjectStore, request: ObjectRequest) -> SubResponse:
 
 def _as_null_versions(store: ObjectStore, request: ObjectRequest, query: Mapping[str, str]) -> SubResponse:
     """Lists the objects of a bucket that has never had versioning."""
-    keep_operation(request.environ)  # The listing of the objects has no `versions` parameter.
-    response = store.execute(request.listing(query))
+    response = store.execute(request.listing(query, is_authorized_as_this=True))
     if not is_json_listing(response):
         return response
     rows = rows_of(response)
