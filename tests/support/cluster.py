@@ -244,7 +244,9 @@ class Cluster:
             status = self.status()
             return status is not None and status["state"] == "ready" and "ready: " in self.output()
 
-        until(is_ready, "the cluster is ready")
+        until(lambda: is_ready() or "upgrade: " in self.output(), "the cluster is ready")
+        # An upgrade starts all servers twice, and runs the daemons in between.
+        until(is_ready, "the upgraded cluster is ready", patience_s=3 * PATIENCE_S)
 
     def stop(self) -> int:
         """Stops the cluster gracefully and returns the supervisor's exit code."""

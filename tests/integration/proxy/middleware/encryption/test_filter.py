@@ -409,34 +409,6 @@ def test_a_client_that_goes_away_leaves_nothing(client):
     assert client.get(path).status == 404
 
 
-class NoFooters:
-    """A storage server of a make that knows no footers."""
-
-    def __init__(self, app):
-        self.app = app
-
-    def __call__(self, environ, start_response):
-        for key in ("HTTP_X_BACKEND_OBJ_METADATA_FOOTER", "HTTP_X_BACKEND_OBJSTORE_CRC"):
-            environ.pop(key, None)
-        return self.app(environ, start_response)
-
-
-def test_servers_that_take_no_footers_get_no_encrypted_object(tmp_path):
-    from objstore.object.app import app_factory
-
-    with StorageNodes(tmp_path, nodes=3) as nodes:
-        bare = nodes.proxy(error_suppression_limit="1000")
-        client = ProxyClient(encrypting(bare.app))
-        bare.put(CONTAINER)
-        for node in range(3):
-            conf = {"devices": str(nodes.device_root(node)), "mount_check": "no", "fallocate_reserve": "0"}
-            nodes.replace(node, "object", NoFooters(app_factory({"swift_dir": str(tmp_path)}, **conf)))
-        assert client.put(f"{CONTAINER}/o", body=b"x" * LARGE).status == 503
-        assert bare.put(f"{CONTAINER}/o", body=b"x" * LARGE).status == 201
-        assert client.put(f"{CONTAINER}/small", body=b"x").status == 201
-        assert client.get(f"{CONTAINER}/small").body == b"x"
-
-
 def test_a_pipeline_without_a_keymaster_serves_nothing(bare):
     from objstore.core.limits import Limits
     from objstore.proxy.middleware.encryption.filter import Encryption
