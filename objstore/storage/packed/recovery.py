@@ -89,7 +89,8 @@ class Recovery:
             self._mark_stale()
             must_rebuild = True
         volumes, is_as_listed = self._reconcile_volumes(head)
-        if head is not None:
+        # A new log gets its witness last. Until then, a full drive is read as one without a log (Log.view()).
+        if head is not None and (head.end != _EMPTY_END or presence.lexists(witness_path(self._directory))):
             self._link_witness(head_file)
         last = volumes[max(volumes)]
         if head is not None and head.end >> OFFSET_BITS != last.number:

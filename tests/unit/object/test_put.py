@@ -59,7 +59,6 @@ class TestInBlocks:
         assert open_descriptors() <= before
 
     def test_a_disk_that_fills_up_in_the_middle(self, tmp_path):
-        ObjectNode(tmp_path).put("/sdb1/0/AUTH_a/c/other")
         engine = make_packed_engine(tmp_path, fs=RecordingFs(fail={"write": OSError(errno.ENOSPC, "full")}))
         node = ObjectNode(tmp_path, engine=engine, network_chunk_size="4096")
         assert node.put(PATH, LARGE).status == 507

@@ -3,15 +3,18 @@
 import errno
 import os
 import random
+import shutil
 from contextlib import suppress
 
 import pytest
 
 from objstore.core.errors import DeviceUnavailable, InsufficientStorage
+from objstore.runtime.disk.devices import Reserve
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
 from objstore.storage.packed import tail
 from objstore.storage.packed.compaction import MERGE_AFTER_S
+from objstore.storage.packed.head import witness_path
 from objstore.storage.packed.index import Index
 from objstore.storage.packed.local_reader import ReadOnlyLog
 from objstore.storage.packed.rows import names_of
@@ -29,6 +32,7 @@ from tests.support.packed import (
     shrink_limits,
     store,
     volumes,
+    write_only_files,
 )
 
 NAMES = range(8)
@@ -142,6 +146,43 @@ def test_memory_stays_bounded_while_the_index_cannot_be_written(engine, start, m
         assert {body_of(start(), name) for name in range(limit)} == {b"body"}
     store(engine, "one more", b"body")
     assert len(engine.drive("sda", 0).log.view().tail.rows) == 1
+
+
+@pytest.fixture
+def without_log(start, tmp_path, monkeypatch):
+    """Stores the object "old" on a drive that has only files, as one of Swift does."""
+    with monkeypatch.context() as patch:
+        write_only_files(patch)
+        store(start(), "old", b"body")
+    shutil.rmtree(log_directory(tmp_path))
+    os.unlink(witness_path(str(log_directory(tmp_path))))
+
+
+@pytest.mark.usefixtures("without_log")
+@pytest.mark.parametrize(
+    ("owner", "effect"), [(Fs, "open_new"), (Fs, "write_at"), (Index, "create"), (Fs, "write"), (Fs, "link_name")]
+)
+def test_a_drive_without_space_for_its_first_log_serves_its_files(engine, start, tmp_path, monkeypatch, owner, effect):
+    def fail(*_):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(owner, effect, fail)
+        for process in (engine, engine, start()):
+            with pytest.raises(InsufficientStorage):
+                store(process, "new", b"body")
+            assert (body_of(process, "old"), body_of(process, "new")) == (b"body", None)
+    store(engine, "new", b"body")
+    assert body_of(engine, "old") == body_of(engine, "new") == b"body" and not is_stale(tmp_path)
+
+
+@pytest.mark.usefixtures("without_log")
+def test_a_deletion_creates_the_first_log_in_the_reserve_of_a_full_drive(start):
+    engine = start(reserve=Reserve(1 << 60, False))
+    with pytest.raises(InsufficientStorage):
+        store(engine, "new", b"body")
+    engine.delete(address("old"), ts(NOW + 1))
+    assert body_of(engine, "old") is None and not engine.drive("sda", 0).look(address("old")).files
 
 
 def test_a_process_keeps_only_the_tail_in_memory(engine, start, monkeypatch):
