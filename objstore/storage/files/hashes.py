@@ -253,9 +253,10 @@ class PartitionHashes:
         if not all(isinstance(key, str) and is_suffix(key) for key in value):
             return {}, False
         try:
-            return {key: join_digest(each) if isinstance(each, dict) else each for key, each in value.items()}, is_valid
+            joined = {key: join_digest(each) if isinstance(each, dict) else each for key, each in value.items()}
         except ValueError:
             return {}, False
+        return {suffix: digest or None for suffix, digest in joined.items()}, is_valid
 
     def _write(self, hashes: Mapping[str, str | None], is_valid: bool, now: Timestamp | None) -> None:
         value: dict[str, object] = {"valid": is_valid, "updated": now.seconds if now else 0.0, **hashes}

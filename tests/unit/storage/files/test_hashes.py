@@ -65,6 +65,15 @@ def test_an_empty_partition_stores_no_hashes_and_shows_its_first_object(tmp_path
     assert engine.hashes("sda", 0, "5").keys() == {ADDRESS.suffix}
 
 
+def test_a_stored_suffix_without_any_fragment_index_is_hashed_again(tmp_path):
+    """Its hash would be an empty text, for which a peer rejects the hashes of the whole partition."""
+    engine = make_disk_engine(tmp_path)
+    put(engine, ADDRESS, b"body", 1_700_000_000.0)
+    expected = engine.hashes("sda", 0, "5")
+    (partition(tmp_path) / "hashes.pkl").write_bytes(pickles.dumps({"valid": True, ADDRESS.suffix: {}, "000": {}}))
+    assert engine.hashes("sda", 0, "5") == expected
+
+
 def test_a_suffix_of_nothing_but_a_lone_post_is_neither_hashed_nor_removed(tmp_path):
     engine = make_disk_engine(tmp_path)
     directory = partition(tmp_path) / ADDRESS.suffix / ADDRESS.hash_hex
