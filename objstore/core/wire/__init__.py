@@ -34,10 +34,8 @@ The folder consistency/ holds:
     backfill              the transfer of all data to a stale replica
 
 Each module documents its part of the protocol, represents the message as a typed value, and has both the sender's
-encoder and the receiver's parser. The protocol is OpenStack Swift's: HTTP/1.1 with `METHOD
-/device/partition/account[/container[/object]]`. objstore's extensions use either headers with `Objstore` in their
-names, which Swift's servers ignore, or their own methods, which Swift's servers reject with 405. doc/formats/servers.md
-describes the whole protocol.
+encoder and the receiver's parser. The protocol is HTTP/1.1 with
+`METHOD /device/partition/account[/container[/object]]`. doc/formats/servers.md describes all of it.
 
 Header names are in lower case where they are looked up. Values are WSGI strings (core/http/headers.py).
 """

@@ -6,8 +6,7 @@
     X-Account-Meta-…, X-Account-Sysmeta-…                   the stored metadata
 
 A request with X-Backend-Objstore-For-Clients: yes gets usage in which hidden containers are part of the container that
-they belong to (storage/db/account/hidden_containers.py). Swift's proxy does not send it, because it adds the bytes of
-versions itself.
+they belong to (storage/db/account/hidden_containers.py).
 
 A plain 404 means that this server has no record of the account. A 404 with X-Account-Status: Deleted means that the
 account was deleted, and clients get 410. The distinction matters, because a wrong 404 makes updaters quarantine

@@ -1,7 +1,7 @@
 """Lines of the audit log as entries of an event target's queue (event_queue.py).
 
 An entry has the content type AUDIT_BATCH. Its etag column holds {"lines": TEXT}, where the text is a batch of JSON
-lines, compressed with zlib and encoded in Base64. An earlier release leaves such an entry in the queue.
+lines, compressed with zlib and encoded in Base64.
 """
 
 import base64

@@ -1,4 +1,4 @@
-"""BATCH: several HEADs and DELETEs of objects in one request. This is an extension; other servers return 405. Pure.
+"""BATCH: several HEADs and DELETEs of objects in one request. Pure.
 
     BATCH /device/partition                   the drive and partition of the first item
     Name: value                               headers that apply to every item

@@ -1,4 +1,4 @@
-"""COLLECT: several small objects of one drive in one request. This is an extension; other servers return 405. Pure.
+"""COLLECT: several small objects of one drive in one request. Pure.
 
     COLLECT /device/partition                 the partition of the first object
     X-Backend-Storage-Policy-Index: 0         the policy of all objects

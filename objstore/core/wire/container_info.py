@@ -203,6 +203,6 @@ def may_be_sharded(headers: Mapping[str, str]) -> bool:
 
 
 def lists_objects_of(headers: Mapping[str, str], policy_index: int) -> bool:
-    """Returns whether a listing contains objects of this policy. Older servers omit the headers and are trusted."""
+    """Returns whether a listing contains objects of this policy. A missing header counts as a match."""
     policy = headers.get(RECORD_POLICY, str(policy_index))
     return headers.get(RECORD_TYPE, "object") == "object" and policy == str(policy_index)

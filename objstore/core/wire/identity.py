@@ -7,12 +7,12 @@ knows one. A server of another cluster or member, or one that the rings place at
 
     507  X-Backend-Objstore-Refused: <reason>
 
-The status is 507 because callers of every release, and Swift, respond to it by using another replica. The right server
-confirms its identity in its response to `OPTIONS /`:
+The status is 507 because callers respond to it by using another replica. The right server confirms its identity in its
+response to `OPTIONS /`:
 
     200  X-Backend-Objstore-Cluster: 3f9c0a1b7d2e4c58
 
-Swift neither sends nor checks these headers. See doc/decisions/0028-cluster-and-drive-identity.md.
+See doc/decisions/0028-cluster-and-drive-identity.md.
 """
 
 import hashlib

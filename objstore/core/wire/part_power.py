@@ -2,8 +2,7 @@
 
     > X-Objstore-Part-Power: 10
 
-While a power is being increased, the same number means different partitions to two nodes. Swift and earlier releases
-do not send the header.
+While a power is being increased, the same number means different partitions to two nodes.
 """
 
 from objstore.core.errors import BadRequest

@@ -1,4 +1,4 @@
-"""PROBE: whether a drive can serve reads and writes. This is an extension; other servers return 405. Pure.
+"""PROBE: whether a drive can serve reads and writes. Pure.
 
     PROBE /device
 
@@ -6,7 +6,7 @@
     507 with X-Objstore-Readable: yes   the drive is full or read-only
     507                                 the drive is missing, not mounted or out of service
 
-The first two responses also have these headers. The first shows that a server can take part in the move of a bucket:
+The first two responses also have these headers:
 
     X-Objstore-Space: <bytes> <id>      the free space above the reserve, and the ID of the drive's file system
     X-Objstore-Disks: <host> <disk> …   the fields of DriveDisks, percent-encoded; absent if the host has no ID

@@ -1,4 +1,4 @@
-"""RESERVE, by which an upload claims a part of a container's quota until its row counts. This is an extension.
+"""RESERVE, by which an upload claims a part of a container's quota until its row counts.
 
     RESERVE /device/partition/account/container
         X-Backend-Objstore-Claim-Id: <id>                    a random number of ID_BITS bits

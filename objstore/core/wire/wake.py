@@ -1,4 +1,4 @@
-"""WAKE: a request will follow that may need the server's drives. This is an extension; other servers return 405. Pure.
+"""WAKE: a request will follow that may need the server's drives. Pure.
 
     WAKE /drives
 

@@ -16,9 +16,7 @@ from objstore.core.wire.consistency.promise import WriteOrder
 from objstore.core.wire.container_update import SENT_OVERRIDE
 from objstore.core.wire.fragments import OBJECT_ETAG, Fragment
 from objstore.core.wire.object_change import is_replicated
-from objstore.core.wire.object_put import (
-    CRC_FOOTER,
-)
+from objstore.core.wire.object_put import CRC_FOOTER
 from objstore.core.wire.request import USES_RESERVE
 from objstore.core.wire.staging import STAGED, StagedBody
 from objstore.http.status import HTTPStatus

@@ -2,9 +2,7 @@
 
 from dataclasses import dataclass
 
-from objstore.backend.daemon.pass_ import (
-    PassJob,
-)
+from objstore.backend.daemon.pass_ import PassJob
 from objstore.replication.backfill import StalePartitions
 from objstore.replication.databases.comparison import PartitionProgress
 from objstore.storage.db.location import Location

@@ -2,9 +2,8 @@
 
     <drive>/identity/<ring>      one line: <cluster ID> <device name> <device id> <address> <replication address> <CRC>
 
-A drive has one label for each ring that names it. The rsync daemon's
-check (cluster/local/rsyncd.py) reads the same line. The CRC-32 of the other fields, as 8 hex digits, keeps a damaged
-label from passing for another cluster's.
+A drive has one label for each ring that names it. The rsync daemon's check (cluster/local/rsyncd.py) reads the same
+line. The CRC-32 of the other fields, as 8 hex digits, keeps a damaged label from passing for another cluster's.
 """
 
 import os

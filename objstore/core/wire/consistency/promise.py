@@ -1,4 +1,4 @@
-"""Promises for conditional writes, and the abort of a write. This is an extension; other servers return 405. Pure.
+"""Promises for conditional writes, and the abort of a write. Pure.
 
 PROMISE requests that an object server accept no write before a given one:
 

@@ -1,4 +1,4 @@
-"""The versions of replicas, and read repair. These are extensions; other servers return 405. Pure.
+"""The versions of replicas, and read repair. Pure.
 
 TIMES queries the timestamps of an object server's copy without opening it:
 
@@ -28,7 +28,7 @@ A server that has a ring also lists the primaries in that ring, here and in its 
     X-Backend-Objstore-Primaries: 3,17,5,r3               drive IDs, and the number of primaries that the caller needs
 
 For a short time after a ring has begun to move a replica, the list includes its source. If the ring has added one, the
-number stays that of the previous ring for as long (ring/reload.py). Earlier releases omit and ignore the number.
+number stays that of the previous ring for as long (ring/reload.py).
 
 An account or container server reports a digest of its database:
 

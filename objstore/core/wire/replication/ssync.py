@@ -214,7 +214,7 @@ def encode_head(method: str, name: str, headers: Mapping[str, str]) -> bytes:
     head = "\r\n".join([*lines, "", ""])
     try:
         return head.encode("latin-1")
-    except UnicodeEncodeError:  # The metadata of an old file may be text rather than as a WSGI string.
+    except UnicodeEncodeError:  # The metadata of an old file may be text rather than a WSGI string.
         return head.encode("utf-8", "surrogateescape")
 
 
