@@ -201,9 +201,6 @@ class BoundStore:
         headers |= {"x-timestamp": stamp.internal} if stamp else {}
         return self.to_container("POST", container, headers).is_success
 
-    def is_strong_for(self, policy_index: int) -> bool:
-        return self._infos.is_strong_for(policy_index)
-
     def check_snapshot_support(self, policy_index: int | None) -> None:
         """Raises LockRefused unless a policy has strong consistency."""
         self._infos.check_lock_support(policy_index, for_snapshots=True)

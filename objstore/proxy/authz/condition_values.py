@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from objstore.core.entries import stored_name
 from objstore.core.imported_ids import imported_id
 from objstore.core.object_tags import stored_tags
-from objstore.core.version_names import NULL_MARK, VERSION_ID
+from objstore.core.version_names import VERSION_ID
 from objstore.http.wsgi.environ import (
     COPY_SOURCE_SYNONYMS,
     IS_FORM_UPLOAD,
@@ -86,7 +86,7 @@ class ConditionValues:
         """The operation has the id that the client has sent, which may be the null version's timestamp."""
         path = client_path_of(self.environ)
         name = "" if path is None else path.obj or ""
-        return stored_name(name) != name or NULL_MARK in self.stored()
+        return stored_name(name) != name
 
     @property
     def user(self) -> str | None:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from objstore.core.entries import names_entry, null_name
 from objstore.core.info import ContainerInfo
-from objstore.core.version_names import VERSION_LINK, is_deleted
+from objstore.core.version_names import is_deleted
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.proxy.authz.removal import RemovalRefused, RemovalUndecided, removal_response
@@ -24,7 +24,7 @@ def post_refusal(environ: Environ, names: tuple[str, str, str], info: ContainerI
         name = null_name(name)
     try:
         stored = stored_headers(environ, account, container, name) if info.has_snapshots else {}
-        if not stored or VERSION_LINK in stored or _keeps_content(environ, stored):
+        if not stored or _keeps_content(environ, stored):
             return None
         objection = snapshot_objection(environ, names, info, stored)
     except PinsUnavailable as error:

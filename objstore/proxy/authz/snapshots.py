@@ -51,7 +51,7 @@ def snapshot_objection(
     bucket, states = visible_container(container), {state_of(headers)}
     if NULL_WRITTEN in headers:
         states.add(plain_state(headers[NULL_WRITTEN]))
-    if bucket != container:
+    if bucket != container:  # This is the old form of a kept key's version, and the key may have a link.
         key, version_id = parse_version_name(key) or (key, "")
         states = {version_id, plain_state(headers.get(NULL_WRITTEN, version_id))}
     elif info.has_versions:
