@@ -136,7 +136,7 @@ class LifecyclePlanner:
                 since = current.changed if shown is None else shown.written
                 candidate = TransitionCandidate(since, (shown or current).size_bytes, current.storage_class)
                 moving += self._transition(movers, candidate, key, current, shown)
-        elif current is None and count == 1 and successor is not None and successor.is_marker:
+        elif count == 1 and successor is not None and successor.is_marker:
             last = self._lone_marker(rules, key, successor)
         return [*reversed(found), *last, *moving] if found or moving else last
 

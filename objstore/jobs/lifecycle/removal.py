@@ -156,8 +156,8 @@ class LifecycleRemover:
         It is raised as far as the rule reaches, so that the other removals of a pass need no further change.
         """
         bucket, due, now_s = verification.bucket, verification.due, self.clock.now().seconds
-        lost = due.successor.written if due.successor else due.current.changed if due.current else None
-        lost_s = now_s if lost is None else lost / TICKS_PER_SECOND
+        assert due.successor is not None
+        lost_s = due.successor.written / TICKS_PER_SECOND
         sysmeta = verification.environ[keys.INFO].container(verification.environ, bucket.account, bucket.name).sysmeta
         if lost_s > expired_until_s(sysmeta):
             reach_s = now_s - min(rule.noncurrent_days or 0 for rule in due.rules) * DAY_S
