@@ -11,6 +11,7 @@ import hmac
 import json
 import re
 
+from objstore.core.entries import HAS_LINKS
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.names import quoted
 from objstore.core.version_names import versions_container
@@ -24,7 +25,7 @@ _OF_ONE_SITE = re.compile(
 )
 """The system metadata that describes a cluster's own state, or refers to its policies, formats and targets."""
 HAS_VERSIONS = "x-container-sysmeta-versions-container"
-"""Among the followed headers, this one says that a bucket has versions, in whichever format."""
+"""Among the followed headers, this one says that a bucket has versions. Sites of every release understand it."""
 
 
 def followed_headers(info: AccountInfo | ContainerInfo, bucket: str = "") -> dict[str, str]:
@@ -45,7 +46,7 @@ def followed_headers(info: AccountInfo | ContainerInfo, bucket: str = "") -> dic
         }
         found |= {f"x-{name}": value or "" for name, value in others.items()}
         if info.has_versions:
-            found[HAS_VERSIONS] = info.sysmeta.get("versions-container") or quoted(versions_container(bucket))
+            found[HAS_VERSIONS] = info.sysmeta.get(HAS_LINKS) or quoted(versions_container(bucket))
     return {name: value for name, value in found.items() if value}
 
 

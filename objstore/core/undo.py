@@ -39,7 +39,7 @@ NO_VERSION = "none"
 RESTORED_PARAMETER = "restored"
 """In the etag column of a restored version's row: the id of the version that it restores."""
 BODY_OF_PARAMETER = "body_of"
-"""In the same column: the id of the version whose body it shares (object_layer/versions/shared_bodies.py)."""
+"""In the same column: the id of the version whose body it shares (proxy/adapter/shared_bodies.py)."""
 _is_seconds = re.compile(r"[0-9]{1,10}(\.[0-9]{1,9})?").fullmatch
 
 

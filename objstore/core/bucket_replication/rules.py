@@ -6,7 +6,7 @@ The rules are stored in the container's system metadata `objstore-replication`, 
 
 A rule has the fields of ReplicationRule that differ from their defaults. A reader rejects a rule with a field that it
 does not know, because the field might narrow what leaves the bucket. The authors are stored beside the rules, as
-`"authors": {AUTHOR: [INDEX, …]}`, so that nodes of release 0.4 can still read the rules.
+`"authors": {AUTHOR: [INDEX, …]}`.
 """
 
 import json

@@ -41,7 +41,7 @@ def nominations_of(rows: Iterable[FeedRow], rules: ReplicationRules, *, has_vers
         if row.is_deleted and (is_converted(written) or is_void(written)):
             yield Nomination(key, version_id, 0, ZERO.internal, ZERO.internal, is_new=False)
             continue
-        # The removal of a link has an offset. Its cause has a row among the versions.
+        # The removal of a link before the upgrade has an offset. Its cause has a row among the versions.
         is_unlinking = has_versions and version_id == NULL and not is_own_deletion(written)
         if not (row.is_deleted and is_unlinking):
             is_new = original_timestamp(written) == written  # A move to another policy rewrites every row.

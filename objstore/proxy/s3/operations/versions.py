@@ -1,7 +1,6 @@
 """GetBucketVersioning, PutBucketVersioning and ListObjectVersions.
 
-The object layer merges the container's listing and that of its versions into one page, wherever in the bucket the
-page begins (object_layer/listings.py).
+The object layer puts the versions of a page in order (proxy/object_layer/entries/listing.py).
 """
 
 from collections.abc import Iterator, Mapping
