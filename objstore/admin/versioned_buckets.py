@@ -87,15 +87,17 @@ def _versioned_listings(drives: ClusterDrives) -> Iterator[ListingState]:
             page = drives.call(drive, CheckOperation.DATABASES, first=cursor, limit=_DATABASES_AT_ONCE)
             rows, cursor = page or ((), None)
             replicas = map(DatabaseDescription._make, rows)
-            candidates.update(each.path for each in replicas if _is_native(ListingState(each.path, {drive: each})))
+            candidates.update(each.path for each in replicas if _has_entries(ListingState(each.path, {drive: each})))
 
     drives.each(every, read)
     paths = sorted(candidates)
     for start in range(0, len(paths), _DATABASES_AT_ONCE):
-        yield from filter(_is_native, ListingReader(drives).states(paths[start : start + _DATABASES_AT_ONCE]).values())
+        yield from filter(
+            _has_entries, ListingReader(drives).states(paths[start : start + _DATABASES_AT_ONCE]).values()
+        )
 
 
-def _is_native(listing: ListingState) -> bool:
+def _has_entries(listing: ListingState) -> bool:
     account, _, name = listing.path.partition("/")
     is_bucket = listing.is_live and may_have_entries(account, name)
     return is_bucket and HAS_ENTRIES in listing.sysmeta

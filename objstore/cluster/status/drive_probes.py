@@ -42,7 +42,7 @@ def probe_drives(
     """Probes up to PROBES_MAX of the drives at once, and blocks for about `timeout_s` in each attempt.
 
     attempts: How often a probe may time out. On a busy machine, the caller itself can be the cause of a timeout.
-    A drive is left out if its result is unknown, for example because its server does not support PROBE.
+    A drive is left out if its result is unknown, for example because its server has rejected the request.
     """
     if identity.traffic is not None and (policy := identity.traffic.recent()).encrypts:
         identity.traffic.tls_context(policy.keys[0], is_server=False)  # The first call is slow, and is not timed.

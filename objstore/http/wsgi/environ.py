@@ -110,7 +110,7 @@ KEEPS_ENCRYPTION = "objstore.keeps_encryption"
 with that response's headers stores it again (proxy/middleware/encryption/customer.py)."""
 S3_REQUEST = "objstore.s3_request"
 """The S3Request that this subrequest serves. It is absent for other APIs. If it is present, versioning follows S3's
-rules (object_layer/versions/__init__.py)."""
+rules."""
 ON_CONFLICT = "objstore.on_conflict"
 """The ConflictRule of a write whose X-Timestamp the object store has chosen (proxy/adapter/store.py)."""
 ENTRY_TERMS = "objstore.entry_terms"

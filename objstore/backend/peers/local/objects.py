@@ -233,7 +233,7 @@ class LocalObjects:
         """Works like _read_checked() for the latest entry of a key, given the address of its null entry."""
         reader = drive.reader
         try:
-            if not (drive.is_in_sync(null)):
+            if not drive.is_in_sync(null):
                 return None
             generation = reader.generation
             latest, stored = reader.latest_entry(null, method != TIMES)

@@ -108,11 +108,7 @@ def timestamp_after_upload(began: Timestamp, clock: Clock, expires_s: int | None
 
 
 def write_with_retries(
-    request: Request,
-    clock: Clock,
-    stamp: Timestamp,
-    write: Callable[[Timestamp], ReplicatedWrite],
-    replies_of: Callable[[ReplicatedWrite], Sequence[WriteReply]] = lambda write: write.replies,
+    request: Request, clock: Clock, stamp: Timestamp, write: Callable[[Timestamp], ReplicatedWrite]
 ) -> Sent:
     """Runs write_after() for a write that needs no abort. The X-Timestamp of an internal client is never replaced."""
 
@@ -129,7 +125,7 @@ def write_with_retries(
         outcome = attempts.decide(is_superseded=partial(was_concurrent, conflict), has_fixed_time=is_fixed)
         return None if outcome is ConflictOutcome.RETRIED else Sent(conflict.stamp, conflict.write)
 
-    return write_after(stamp, clock, write, resolve, replies_of)
+    return write_after(stamp, clock, write, resolve, lambda written: written.replies)
 
 
 def timestamp_after_conflict(
