@@ -12,6 +12,7 @@ from objstore.backend.consistency.write_quorum import WriteQuorum
 from objstore.core.timestamp import Timestamp
 from objstore.core.wire.consistency.times import primaries_header
 from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import plain
 from objstore.object.consistency import aborted_writes
 from objstore.object.context import ObjectContext
 from objstore.proxy.server.handlers import object_write
@@ -384,7 +385,7 @@ def test_a_write_is_not_dated_again_where_the_handoff_that_has_it_is_a_primary_b
     handoff = ({0, 1, 2, 3} - {first, second, third}).pop()
     if is_primary:
         monkeypatch.setattr(ObjectContext, "primaries", lambda *_: primaries_header([first, second, handoff]))
-    strong.nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", third)
+    strong.nodes.replace(third, "object", plain(507))  # A drive that is in service could have shown the write.
     assert strong.slow.put(PATH, body=b"new").status == status
 
 
