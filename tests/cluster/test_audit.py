@@ -19,6 +19,7 @@ def cluster(tmp_path):
     made.configure("object-replicator", "interval", 1, kind="object")
     made.configure("object-auditor", "interval", 1, kind="object")
     made.configure("object-auditor", "files_per_second", 0, kind="object")
+    made.configure("object-auditor", "cpu_percent", 0, kind="object")
     with made:
         assert made.request("PUT", "/c")[0] == 201
         yield made

@@ -170,10 +170,10 @@ def test_a_subset_reads_a_part_of_the_objects(cluster):
     assert 0 < checked["read_objects"] < checked["objects"]
 
 
-def test_a_server_that_lacks_the_method_is_silent(cluster, monkeypatch):
+def test_a_server_that_refuses_the_request_is_silent(cluster, monkeypatch):
     monkeypatch.setattr("objstore.admin.check.drives.CHECK", "UNKNOWN")
     code, output, _ = check(cluster)
-    assert code == 4 and "does not support the check" in output and output.splitlines()[-1].startswith("INCOMPLETE: ")
+    assert code == 4 and "with status 405" in output and output.splitlines()[-1].startswith("INCOMPLETE: ")
 
 
 def test_a_silent_node_makes_the_check_incomplete_and_causes_no_finding(cluster):

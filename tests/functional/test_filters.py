@@ -5,7 +5,6 @@ tests/unit/proxy/middleware covers unusual input to these filters.
 """
 
 import hmac
-import http.client
 import io
 import json
 import tarfile
@@ -142,16 +141,13 @@ def test_a_policy_for_flash_and_pdf(swift):
     assert answer.headers["content-type"] == "application/xml"
 
 
-def test_endpoints_lead_to_the_encrypted_data(swift, owner, container):
+def test_endpoints_lead_to_the_encrypted_data(cluster, swift, owner, container):
     owner.upload(container, "o", b"nobody reads this there")
     found = endpoints(swift, f"/{container}/o")
     assert found["headers"] == {"X-Backend-Storage-Policy-Index": "0"}
     parts = urlsplit(found["endpoints"][0])
-    connection = http.client.HTTPConnection(parts.hostname, parts.port, timeout=60)
-    connection.request("GET", parts.path, headers=found["headers"])
-    answer = connection.getresponse()
-    assert answer.status == 200 and answer.read() != b"nobody reads this there"
-    connection.close()
+    answer = cluster.ask("GET", parts.path, found["headers"], address=(parts.hostname, parts.port))
+    assert answer.status == 200 and answer.body not in (b"", b"nobody reads this there")
     assert swift.anonymous.raw("GET", f"/endpoints/v1/{swift.home}/{container}/o").json == found["endpoints"]
 
 

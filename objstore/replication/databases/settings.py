@@ -36,7 +36,7 @@ class DatabaseReplicatorSettings(DaemonSettings):
     concurrency: int = setting("8", number(1, 1024), "Number of databases that are replicated concurrently.")
     databases_per_second: float = setting("50", decimal(0), "Maximum databases checked per second. 0 means no limit.")
     per_diff: int = setting(
-        "1000", number(1, 100_000), "Rows per request. A fast objstore server receives up to eight times as many."
+        "1000", number(1, 100_000), "Rows per request. A fast server receives up to eight times as many."
     )
     max_diffs: int = setting(
         "100", number(1), "One replica receives at most max_diffs times per_diff rows in one pass."

@@ -143,7 +143,7 @@ def test_a_refused_policy_changes_nothing(root, policy, said):
 def test_the_only_policy_of_a_handwritten_file_stays_the_default(tmp_path, sections):
     path = tmp_path / "swift.conf"
     path.write_text(f"[swift-hash]\nswift_hash_path_suffix = s\n{sections}")
-    new = new_policy(1, "cold", ErasureScheme(2, 2), "packed")
+    new = new_policy(1, "cold", ErasureScheme(2, 2))
     path.write_text(policy_settings.with_pending_policy(path.read_text(), load_cluster(tmp_path).policies, new))
     path.write_text(policy_settings.with_offered_policy(path.read_text(), 1))
     policies = load_cluster(tmp_path).policies

@@ -12,7 +12,8 @@ from objstore.runtime.disk.fs import Fs
 
 HEAVY = re.compile(
     r"(eventlet|cryptography|paste\.deploy|webob|argcomplete|crc32c|importlib\.metadata|asyncio)\b"
-    r"|objstore\.(proxy|s3\.call|http\.wsgi|object_layer|object|container|account|storage|ring|db|node|daemon)\b"
+    r"|objstore\.(http\.wsgi|object|container|account|ring|admin\.node|backend\.daemon|jobs)\b"
+    r"|objstore\.(storage|proxy\.(server|s3\.call|object_layer))\b"
 )
 
 

@@ -34,7 +34,7 @@ from objstore.cluster.health.rules import (
 from objstore.cluster.status import collect
 from objstore.cluster.status.collect import daemon_snapshot, gather
 from objstore.cluster.status.report import Status, cluster_status
-from objstore.ring.identity import drive_label
+from objstore.ring.identity import drive_label, format_mark
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk import wake_stamps
@@ -313,6 +313,7 @@ def test_the_drive_or_node_that_suspends_reclaiming_is_named(directory, age_h, f
 
 
 def fill(drive, count=EMPTY_BESIDE):
+    format_mark.mark(Fs(), drive)
     for partition in range(count):
         (drive / "containers" / str(partition)).mkdir(parents=True)
 

@@ -11,7 +11,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from tests.support.auditing import UNPACED, audit
 from tests.support.s3_site import S3Site
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import PART_POWER, StorageNodes
 
 BODY = b"hello" * 1000
 VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
@@ -58,5 +58,8 @@ def test_nothing_that_is_whole_is_set_aside(tmp_path):
     settings, _ = ObjectAuditorSettings.from_pairs(UNPACED)
     policies = Policies([Policy(0, "gold", is_default=True)])
     devices = Devices(nodes.device_root(0), mount_check=False)
-    counts, _ = audit(ObjectAuditor(settings, devices, policies, HashSecrets(b"", b"test"), SystemClock()))
+    secrets = HashSecrets(b"", b"test")
+    counts, _ = audit(
+        ObjectAuditor(settings, devices, policies, secrets, SystemClock(), part_power=lambda _: PART_POWER)
+    )
     assert counts["passes"] > 20 and "quarantined" not in counts

@@ -1,6 +1,7 @@
 """A deleted version that is older than the reclaim age does not return from a replica that missed the deletion."""
 
 import time
+from unittest.mock import patch
 
 import pytest
 
@@ -10,9 +11,16 @@ from tests.integration.proxy.s3.operations.test_versions import found, meanwhile
 from tests.support.object_lock import DAY_S
 from tests.support.pipeline import send
 from tests.support.s3_uploads import ACCOUNT
-from tests.support.storage_nodes import Away
+from tests.support.storage_nodes import StorageNodes
 
 pytestmark = pytest.mark.cluster
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory):
+    """Only a write that travels by HTTP can be refused and inspected."""
+    with StorageNodes(tmp_path_factory.mktemp("nodes")).decline_write_channels() as running:
+        yield running
 
 
 def put_old(s3, bucket):
@@ -37,7 +45,7 @@ def test_the_tombstone_of_an_old_version_is_kept_for_a_replica_that_is_down(node
     switch(s3, bucket, "Enabled")
     place = nodes.proxy().app._services.object_place(0, "AUTH_a", bucket, "o")
     nodes.seen.clear()
-    with Away(nodes, place.primaries[0].id):
+    with patch.object(nodes, "refuses", lambda kind, node, _: (kind, node) == ("object", place.primaries[0].id)):
         assert s3("DELETE", bucket, "o", query={"versionId": version}).status == 204
     reclaim(nodes, place)
     assert site.head(f"{ACCOUNT}/{bucket}/o", {"x-newest": "true"}, query="symlink=get").status == 404
