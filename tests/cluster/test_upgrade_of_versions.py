@@ -8,7 +8,7 @@ import pytest
 from objstore.migrate.upgrade.buckets import converting_proxy
 from objstore.migrate.upgrade.machine import Machine
 from tests.support import encryption
-from tests.support.cluster import Cluster
+from tests.support.cluster import Cluster, objstore
 from tests.support.linked_buckets import LinkWriter
 from tests.support.versioned_bucket import VERSIONS_OF_KEY, check
 
@@ -70,3 +70,17 @@ def test_a_killed_conversion_of_encrypted_versions_is_resumed(tmp_path):
         check(cluster, "b", written)
         assert cluster.request("GET", "/b/049", query="?symlink=get")[2] == b"149"
         cluster.assert_no_traceback()
+
+
+def test_the_command_finds_a_bucket_with_links_that_no_record_names(tmp_path):
+    """`objstore check --repair` can restore the settings of such a bucket."""
+    with Cluster(tmp_path, nodes=1, replicas=1, combines_daemons=True) as cluster:
+        written = fill_with_links(cluster, "b", 2)
+        cluster.stop()
+        cluster.start()
+        status, _, body = cluster.request("GET", "/b/001")
+        assert (status, b"objstore upgrade" in body) == (503, True)
+        code, output, error = objstore("upgrade", cluster.directory.root)
+        assert (code, "converting the versions of 1 bucket" in output) == (0, True), output + error
+        check(cluster, "b", written)
+        assert objstore("upgrade", cluster.directory.root)[:2] == (0, "The store has the present format.\n")

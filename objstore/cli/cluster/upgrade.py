@@ -186,8 +186,8 @@ def _run_again(upgrade: Upgrade, terminal: Terminal) -> int:
     machine = upgrade.machine
     if has_old_drives := bool(machine.old_drives()):
         upgrade.convert_drives()
-    if read_record(machine.etc).kept:
-        replace(upgrade, waits=False).retry()
+    if names := upgrade.unconverted():
+        replace(upgrade, waits=False).retry(names)
     elif not has_old_drives:
         terminal.say("The store has the present format.")
     return FAILED if read_record(machine.etc).kept or machine.old_drives() else OK

@@ -11,7 +11,7 @@ import logging
 import math
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 
 from objstore.admin.node.durable_changes import changes_on_drives
@@ -179,9 +179,16 @@ class Upgrade:
                 break
         self._report()
 
-    def retry(self) -> None:
+    def unconverted(self) -> list[BucketName]:
+        """Returns the buckets with kept keys. Only a running store shows those that the record lacks."""
+        record = read_record(self.machine.etc)
+        names = [BucketName(each.account, each.bucket) for each in record.kept]
+        with suppress(DrivesFailed):
+            names += buckets.old_buckets(self.machine, record.without).with_links
+        return list(dict.fromkeys(names))
+
+    def retry(self, names: Sequence[BucketName]) -> None:
         """Converts the keys that were kept. The store may be serving."""
-        names = [BucketName(each.account, each.bucket) for each in read_record(self.machine.etc).kept]
         kept = [*self._convert_all(UpgradeStep.VERSIONS, names), *self._convert_all(UpgradeStep.UPLOADS, names)]
         with self._copied_to_drives():
             self._change(lambda record: replace(record, kept=_by_bucket(kept)))
