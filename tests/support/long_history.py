@@ -35,6 +35,7 @@ def insert_rows(databases, names, rows):
 
     first.write(insert)
     for database in others:
+        database.flush()  # This builds its file.
         with (
             closing(when_unlocked(connect, first.location.current())) as source,
             closing(when_unlocked(connect, database.location.current())) as copy,

@@ -27,6 +27,7 @@ from objstore.storage.db.container.misplaced import QUEUE_ACCOUNT
 from tests.support.clock import SimClock
 from tests.support.encryption import encrypting
 from tests.support.identities import KEYED
+from tests.support.packed import write_only_files
 from tests.support.pipeline import RecordingApp
 from tests.support.storage_nodes import ProxyClient, StorageNodes
 from tests.support.wire import headers_sent
@@ -262,7 +263,8 @@ class TestWhatCannotBeDecided:
         assert misplaced.run() == {"undecided": 1}
         assert misplaced.wrong().status == 200 and len(misplaced.queue()) == 1
 
-    def test_waits_for_a_source_that_is_not_found(self, misplaced):
+    def test_waits_for_a_source_that_is_not_found(self, misplaced, monkeypatch):
+        write_only_files(monkeypatch)
         misplaced.stray()
         misplaced.wait_until_listed()
         lose(misplaced, "objects-2")
@@ -329,10 +331,8 @@ def primaries(misplaced):
 
 
 def lose(misplaced, directory):
-    for node in range(4):
-        path = misplaced.nodes.device_root(node) / f"sd{node}" / directory
-        if path.exists():
-            path.rename(path.with_name("lost"))
+    for path in list(misplaced.nodes.directory.glob(f"node*/sd*/{directory}/[0-9]*/*/*/*.data")):
+        path.unlink()
 
 
 class TestSharing:

@@ -201,7 +201,10 @@ def test_a_bucket_with_one_lost_replica_can_be_deleted_and_created_again(make):
 
 @pytest.mark.parametrize(("count", "lost"), [(1, [A]), (3, [A, B])], ids=["one drive", "two of three"])
 def test_without_a_copy_every_request_names_the_damage(make, count, lost):
-    world = make(count, 5)
+    world = make(count)
+    for position in lost:
+        world.database(position).flush()
+        world.copy(position).unlink()
     world.harm(zero_header, lost)
     for _ in range(2):
         replies = [world.bucket(*each) for each in [("GET", ""), ("GET", "/a"), ("PUT", "/b"), ("PUT",), ("DELETE",)]]
