@@ -15,7 +15,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
 from objstore.cluster.rebalance.new_drive_place import is_bare, root_of
 from objstore.cluster.recovery.drive_places import NodePlaces, node_places, restore_links
-from objstore.cluster.setup import linked_drives
+from objstore.cluster.setup import linked_drives, replaced_drives
 from objstore.cluster.setup.drives import DriveError
 from objstore.runtime.disk import presence
 from objstore.runtime.disk.devices import LINKED_DATA, is_mounted
@@ -57,8 +57,8 @@ def replace_in_place(rings: RingAdmin, request: ChangeRequest, author: str, *, i
         raise DriveError(refusal)
     if is_new and not is_dry:
         linked_drives.create(data.parent, Fs())
-        linked_drives.record_absence(directory, node.name, drive.name, Fs())
-        linked_drives.create_stale(data, Fs())
+        replaced_drives.record_absence(directory, node.name, drive.name, Fs())
+        replaced_drives.create_stale(data, Fs())
         journal.note(directory, author, "drive", "replace", node.name, drive.name)
     if problem := drive_problem(inspecting_guards(node.servers), drive.name):
         raise DriveError(problem)

@@ -1,4 +1,4 @@
-"""The storage of objects on a node.
+"""What a drive holds: objects, the databases of accounts and containers (db/), and fragments (erasure/).
 
 engine.py defines the contract, and engines.py returns the engine of each policy. inspection.py serves the tools that
 have a drive but no engine. packed/ implements the contract with a log for small objects and with files/ for the others.

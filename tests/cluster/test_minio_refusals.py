@@ -8,7 +8,7 @@ from objstore.cli.cluster import up
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
 from objstore.cluster.recovery.drive_places import node_places
-from objstore.cluster.setup import linked_drives
+from objstore.cluster.setup import replaced_drives
 from objstore.cluster.trust import join_token
 from objstore.runtime.disk.minio_drives import OWN_FOLDER
 from tests.support.cluster import objstore
@@ -102,7 +102,7 @@ def test_a_drive_of_minio_in_the_place_of_a_drive_is_not_adopted(tmp_path, minio
     link.unlink()
     link.symlink_to(minios / "objstore-data")
     monkeypatch.setattr(os.path, "ismount", lambda path: path == minios)
-    assert not linked_drives.adopt_replacement(link)
+    assert not replaced_drives.adopt_replacement(link)
     assert "objstore import" in objstore("drive", "replace", directory.root, "n1", "a")[2]
     link.unlink()
     link.symlink_to(minios)
@@ -113,9 +113,9 @@ def test_a_new_drive_in_the_place_of_one_that_was_taken_over_is_adopted(tmp_path
     link, new = tmp_path / "d1", tmp_path / "new"
     new.mkdir()
     link.symlink_to(new / OWN_FOLDER / "objstore-data")
-    assert not linked_drives.adopt_replacement(link) and not os.listdir(new)
+    assert not replaced_drives.adopt_replacement(link) and not os.listdir(new)
     monkeypatch.setattr(os.path, "ismount", lambda path: path == new)
-    assert linked_drives.adopt_replacement(link) and link.is_dir()
+    assert replaced_drives.adopt_replacement(link) and link.is_dir()
 
 
 def test_drives_of_minio_on_several_hosts_are_not_taken_over(minios):

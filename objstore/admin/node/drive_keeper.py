@@ -42,7 +42,7 @@ from objstore.cluster.recovery.recovery_key import FILE_NAME as RECOVERY_KEY
 from objstore.cluster.recovery.recovery_key import is_well_formed, read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import SealingSecret
 from objstore.cluster.recovery.survey import survey
-from objstore.cluster.setup.linked_drives import adopt_replacement
+from objstore.cluster.setup.replaced_drives import adopt_replacement
 from objstore.cluster.status.hardware import HardwareRecorder
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.core.errors import DomainError, LockTimeout

@@ -23,7 +23,7 @@ from objstore.cluster.recovery.restore import WrongSecret
 from objstore.cluster.recovery.sealed_copy import SealingSecret
 from objstore.cluster.recovery.survey import FoundDrive, survey
 from objstore.cluster.setup.init import InitError, check_directory
-from objstore.cluster.setup.linked_drives import has_replacement
+from objstore.cluster.setup.replaced_drives import has_replacement
 from objstore.core.errors import DomainError
 from objstore.ring.identity.drive_label import COPY_PATH
 from objstore.runtime.config.errors import ConfigError

@@ -53,7 +53,7 @@ from objstore.cluster.etc_checksums import damaged_files
 from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.recovery.kms_key import FILE_NAME as KMS_FILE
-from objstore.cluster.setup import addresses, console_file, linked_drives
+from objstore.cluster.setup import addresses, console_file, linked_drives, replaced_drives
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError
 from objstore.core.upgrade_steps import LIMIT_MINUTES
@@ -451,7 +451,7 @@ def _check_drives(directory: ClusterDirectory, arguments: argparse.Namespace, te
     """
     if "is_for_import" not in arguments and (refusal := unfinished_move(linked_drives.links(directory).values())):
         raise CommandError(refusal)
-    linked_drives.adopt_replacements(directory)
+    replaced_drives.adopt_replacements(directory)
     problems, are_too_few_left = unusable_drives(directory)
     if are_too_few_left:
         raise CommandError(*problems, "the cluster is not started, because too few usable drives remain")

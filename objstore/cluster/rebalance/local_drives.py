@@ -23,7 +23,7 @@ from objstore.cluster.rebalance.messages import usage_of, usage_to_json
 from objstore.cluster.rebalance.new_drive_place import DrivePlace, NodeDrivePlaces, safe_name
 from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.cluster.rebalance.usage import measure_usage
-from objstore.cluster.setup import drive_weights, linked_drives
+from objstore.cluster.setup import drive_weights, linked_drives, replaced_drives
 from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data, check_unused
 from objstore.cluster.setup.init import InitError, check_directory, check_not_minios
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
@@ -125,7 +125,7 @@ class LocalDrives:
             self._check_contents(place, may_have_data)
             remove_labels(Fs(), place.data)
             mark_stale(Fs(), place.data)
-            linked_drives.record_addition(self.directory, self.node, drive, Fs())
+            replaced_drives.record_addition(self.directory, self.node, drive, Fs())
             if not presence.lexists(place.path):
                 place.path.symlink_to(place.data)
                 Fs().sync_directory(str(place.path.parent))

@@ -19,7 +19,7 @@ from objstore.cluster.local.servers import PROXY_NODE, ServerFile, recon_directo
 from objstore.cluster.recovery.survey import FoundDrive
 from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.setup.ini_defaults import set_defaults
-from objstore.cluster.setup.linked_drives import record_absence
+from objstore.cluster.setup.replaced_drives import record_absence
 from objstore.cluster.state import members
 from objstore.core.wire.identity import cluster_id
 from objstore.runtime.config.cluster import load_cluster

@@ -43,9 +43,9 @@ from objstore.proxy.adapter.errors import StoreUnavailable
 from objstore.proxy.adapter.store import is_gone
 from objstore.proxy.object_layer.entries.key import KeyEntries
 from objstore.proxy.object_layer.legacy import container_named, location_of
+from objstore.proxy.object_layer.part_owners import PossibleOwner, check_stored, listed_multipart_names
 from objstore.proxy.object_layer.unused_parts import Unused, prove_unused
 from objstore.proxy.object_layer.upload_marks import COMMIT_S_MAX
-from objstore.proxy.object_layer.version_history import PossibleOwner, check_stored, listed_multipart_names
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _CONCURRENCY = 8

@@ -28,7 +28,7 @@ from objstore.proxy.adapter.errors import StoreUnavailable
 from objstore.proxy.adapter.store import NameState
 from objstore.proxy.object_layer.entries.key import KeyEntries
 from objstore.proxy.object_layer.legacy import container_named, location_of
-from objstore.proxy.object_layer.version_history import check_stored, is_multipart_row, listed_multipart_names
+from objstore.proxy.object_layer.part_owners import check_stored, is_multipart_row, listed_multipart_names
 
 
 class Unused(Enum):

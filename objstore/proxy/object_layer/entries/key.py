@@ -15,7 +15,7 @@ from objstore.core.wire.object_read import WRITTEN
 from objstore.proxy.adapter.bound import BoundStore
 from objstore.proxy.adapter.request import ObjectRequest
 from objstore.proxy.adapter.store import NameState, ObjectStore
-from objstore.proxy.object_layer.version_history import PossibleOwner, is_multipart_row
+from objstore.proxy.object_layer.part_owners import PossibleOwner, is_multipart_row
 
 SHOWN_ID = VERSION_ID.lower()
 _FIRST_ROWS = 10
