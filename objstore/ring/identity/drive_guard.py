@@ -186,6 +186,9 @@ class DriveGuard:
 
     def _label(self, fs: Fs, name: str, labels: Mapping[str, DriveLabel], places: Places) -> None:
         path = f"{self._root}/{name}"
+        # A drive gets writes also if this server's rings do not name it yet, and data without the mark counts as old.
+        if not (format_mark.is_marked(Path(path)) or format_mark.has_data(Path(path))):
+            format_mark.mark(fs, Path(path))
         for ring_name, ring in places.rings.items():
             if name in ring.own:
                 found, label = labels.get(ring_name), DriveLabel.of(self.cluster, ring.own[name])
@@ -193,5 +196,3 @@ class DriveGuard:
                     write_label(fs, path, ring_name, label)
                 if not attribute_mark.is_marked(path, [ring_name]):
                     attribute_mark.mark(fs, path, ring_name)
-                if not (format_mark.is_marked(Path(path)) or format_mark.has_data(Path(path))):
-                    format_mark.mark(fs, Path(path))

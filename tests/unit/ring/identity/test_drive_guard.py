@@ -9,6 +9,7 @@ import pytest
 
 from objstore.core.part_power import HASH_BITS
 from objstore.ring.formats.ring_file import save
+from objstore.ring.identity import format_mark
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.drive_label import DriveLabel, read_labels, write_label
 from objstore.ring.identity.places import RELOAD_S, LivePlaces
@@ -176,3 +177,10 @@ def test_a_label_without_a_valid_checksum_is_written_again(node, change):
     intact = (path := node.drive / "identity/object").read_bytes()
     path.write_bytes(change(intact))
     assert node.guard().problem("d1") == "" and path.read_bytes() == intact
+
+
+def test_a_new_drive_that_the_rings_do_not_name_yet_never_counts_as_old(node):
+    (drive := node.root / "d3").mkdir()
+    assert node.guard().problem("d3") == ""
+    (drive / "objects" / "7").mkdir(parents=True)
+    assert not format_mark.is_old(drive) and not read_labels(str(drive))
