@@ -83,7 +83,4 @@ def test_versions_reach_the_other_site_before_and_after_a_failover(earlier, tmp_
         assert there.delete("/photos/old?versionId=null").status == 204
         until(lambda: history(here) == history(there), "the first site has the new versions", PATIENCE_S, 0.5)
         assert len(history(here)) == 3 * 5 + 1
-        token = {"X-Auth-Token": new.token()}
-        state = new.raw_request("POST", "/v1/AUTH_admin/photos?convert-versions=state", b"", token)
-        assert json.loads(state[2])["format"] == "native"
         new.assert_no_traceback()

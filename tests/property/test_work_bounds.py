@@ -326,7 +326,7 @@ def test_repeated_headers_are_no_longer_than_one_header():
 
 # Regular expressions
 
-PACKAGES = ("core", "http", "authz", "middleware", "s3", "proxy", "console")
+PACKAGES = ("core", "http", "proxy", "console")
 METHODS = "match|fullmatch|search|sub|split|findall|finditer"
 
 

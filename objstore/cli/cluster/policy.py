@@ -30,7 +30,7 @@ example:
   objstore policy recommend --nodes 3 --drives 2 --size 8TB   the same for a cluster that does not exist yet
   objstore policy add cold:4+2                                add an erasure-coded policy on all nodes, without downtime
   objstore policy add cold:4+2 --own-drives hdd1 hdd2 --class COLD   on these new drives of every node
-  objstore policy add gold:3:files --default
+  objstore policy add gold:3 --default                        add a replicated policy, and use it for new buckets
   objstore policy default cold                                use this policy for new buckets that request none
   objstore policy classes cold --class GLACIER_IR             store exactly these storage classes in it
 

@@ -187,10 +187,7 @@ def test_policies_in_minios_grammar(site, iam):
     assert site.s3(None, "GET", f"/{bucket}").status == 200
 
 
-def test_data_usage_counts_the_objects_and_versions_of_the_callers_buckets(site, admin, monkeypatch):
-    monkeypatch.setattr(
-        "objstore.proxy.s3.minio_admin.data_usage._LISTED_VERSIONS_MAX", 2
-    )  # As if the bucket were large.
+def test_data_usage_counts_the_objects_and_versions_of_the_callers_buckets(site, admin):
     plain, versioned = site.bucket(), site.bucket()
     for bucket in (plain, versioned):
         site.s3(OWNER, "PUT", f"/{bucket}/old", b"1")

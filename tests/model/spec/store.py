@@ -234,10 +234,12 @@ class Store:
 
     def post(self, at: Place, data: int) -> dict:
         """Replaces the metadata through the Swift API."""
-        self.bucket(at, writes=True)
+        bucket = self.bucket(at, writes=True)
         found = self._named(at, None)
         if found.is_locked(self.now):
             raise Refused(*_DENIED)
+        if bucket.has_lock and bucket.is_in_snapshot(at.key, found):  # The releases differ.
+            raise Unspecified
         if (at.site, at.bucket) in self.flows:  # A locked replica would refuse the change.
             target = self.bucket(at._replace(site=1 - at.site))
             replica = target.key(at.key).find(found.label)

@@ -200,7 +200,7 @@ class ContainerDeletions:
         cached = self._infos.container_leased(request.environ, account, container)
         if cached.lacks_rows:
             return damaged(Damaged("The bucket's listing"))
-        if_empty = cached.exists and not (cached.entry_count or cached.is_sharded or cached.was_deleted)
+        if_empty = _seems_empty(cached)
         if not if_empty and (refused := _refusal(self._inspect(request, account, container))) is not None:
             return refused
         closed = self._close_and_check(request, account, container, if_empty=if_empty)
@@ -288,6 +288,10 @@ def _may_replace(info: ContainerInfo, began: ContainerInfo | None) -> bool:
     if began is None or not (began.exists and info.exists) or info.was_deleted or info.has_replaced(began):
         return False
     return began.last_put < info.last_deletion
+
+
+def _seems_empty(cached: ContainerInfo) -> bool:
+    return cached.exists and not (cached.entry_count or cached.is_sharded or cached.was_deleted)
 
 
 def _closed_since(write: ReplicatedWrite) -> str:

@@ -32,7 +32,7 @@ long = pytest.mark.long
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with StorageNodes(tmp_path_factory.mktemp("delivery"), consistency="strong") as running:
+    with StorageNodes(tmp_path_factory.mktemp("delivery")).decline_write_channels() as running:
         yield running
 
 
@@ -134,7 +134,7 @@ def test_a_write_is_not_acknowledged_if_its_event_cannot_be_stored(world):
 @long
 @pytest.mark.parametrize("lost", range(4))
 def test_events_survive_the_loss_of_any_node(tmp_path, lost):
-    with StorageNodes(tmp_path, consistency="strong") as nodes:
+    with StorageNodes(tmp_path).decline_write_channels() as nodes:
         world = EventWorld(nodes)
         bucket = world.bucket()
         world.put(bucket, "before")

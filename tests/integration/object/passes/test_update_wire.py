@@ -84,6 +84,7 @@ def difference(record, heard, host):
     assert got.pop("content-length") == "0"
     for name in ("user-agent", "host", "accept-encoding"):
         wanted.pop(name)
+    wanted.pop("x-backend-accept-quoted-location", None)  # Our servers always quote a location.
     asked = heard.method, heard.path, got, heard.body
     recorded = record["request"]["method"], record["request"]["path"], wanted, b""
     return None if asked == recorded else (asked, recorded)

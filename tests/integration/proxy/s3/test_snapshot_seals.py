@@ -3,6 +3,7 @@
 import json
 import shutil
 from contextlib import closing, contextmanager
+from pathlib import Path
 
 import pytest
 
@@ -16,6 +17,7 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.jobs.lifecycle.snapshots import SnapshotUpkeep
 from objstore.proxy.object_layer.snapshots import catalog
 from objstore.runtime.clock import SystemClock
+from objstore.storage.db import second_copy
 from objstore.storage.db.container import seals
 from tests.integration.proxy.s3.test_snapshots import Bucket
 from tests.support.both_apis import Site
@@ -82,8 +84,10 @@ class World:
             self.nodes.refuses = lambda kind, node, environ: False
 
     def replace(self, position, original):
-        """Loses a replica, which then gets the file of another one."""
-        shutil.rmtree(self.broker(position).database.location.directory)
+        """Loses a replica without a trace, as with its drive. It then gets the file of another one."""
+        location = self.broker(position).database.location
+        shutil.rmtree(location.directory)
+        Path(location.device_path, second_copy.DIRECTORY, location.datadir, location.hash).unlink(missing_ok=True)
         self.push(original, position)
 
     def seals(self, key="a"):

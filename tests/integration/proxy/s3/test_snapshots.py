@@ -24,6 +24,7 @@ from objstore.proxy.object_layer.snapshots import reads
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.config.cluster import load_cluster
+from objstore.storage.db import second_copy
 from tests.integration.jobs.expire.test_expire import Expiry
 from tests.support import moves
 from tests.support.both_apis import Site
@@ -623,12 +624,21 @@ def test_the_marker_of_a_lifecycle_rule_leaves_the_version_that_it_follows(nodes
     assert world.versions(bucket) == ["marker", held]
 
 
+def remove_second_copies(nodes, bucket):
+    """The servers would otherwise restore the bucket's settings from them."""
+    nodes.merge_pending_rows()
+    digest = load_cluster(nodes.directory).secrets.hash_path("AUTH_main", bucket.name)
+    for copy in list(nodes.directory.glob(f"node*/*/{second_copy.DIRECTORY}/containers/{digest}")):
+        copy.unlink()
+
+
 def test_the_snapshots_of_a_bucket_outlast_the_loss_of_its_database(nodes, bucket):
     bucket.put("k", b"first")
     bucket.snapshot()
     bucket.put("k", b"second")
     proxy = nodes.proxy()
     digest = load_cluster(nodes.directory).secrets.hash_path("AUTH_main", bucket.name)
+    remove_second_copies(nodes, bucket)
     folders = list(nodes.directory.glob(f"node*/*/containers/*/*/{digest}"))
     for folder in folders:
         folder.rename(folder.with_name("aside"))
@@ -658,5 +668,6 @@ def test_the_snapshots_of_a_bucket_outlast_a_false_deletion_that_has_spread(node
     with proxy.app.infos.changing("AUTH_main", bucket.name):
         set_deletion(confirmed(SystemClock().now()).internal)
         counts = upkeep.run(time.time(), 1, lambda: True)
+        remove_second_copies(nodes, bucket)
         set_deletion("0")
     assert (bucket.contents(), counts) == ({"k": b"first"}, {"failures": 1})

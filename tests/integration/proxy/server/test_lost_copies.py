@@ -56,7 +56,8 @@ def places(proxy, kind):
 def lose(nodes, number, kind):
     """Its drive is emptied, as far as this kind goes."""
     drive = nodes.device_root(number) / f"sd{number}"
-    shutil.rmtree(drive / f"{kind}s", ignore_errors=True)
+    for partition in list(drive.glob(f"{kind}s/[0-9]*")):  # The running server keeps its empty log.
+        shutil.rmtree(partition, ignore_errors=True)
     forget_settings(drive, f"{kind}s")
     mark_stale(Fs(), drive)
 

@@ -57,4 +57,4 @@ def test_every_object_request_goes_through_the_type_of_its_policy(proxy, calls):
     assert proxy.get(OBJECT).body == large
     assert proxy.app.infos.object({}, "AUTH_a", "other", "o").status == 200
     assert proxy.delete(OBJECT).status == 204
-    assert calls == ["head", "put", "upload", "post", "read", "head", "delete"]
+    assert calls == ["head", "put", "put", "post", "read", "head", "delete"]

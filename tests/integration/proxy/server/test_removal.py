@@ -253,6 +253,7 @@ def test_nothing_is_removed_while_the_container_is_unavailable(nodes, bucket, ru
 
 def test_a_filter_changes_nothing_if_the_object_cannot_be_checked(nodes, s3, bucket, rule, monkeypatch):
     set_versioning(s3, bucket, "Enabled")
+    set_versioning(s3, bucket, "Suspended")  # The marker would replace the object.
     monkeypatch.setattr(type(nodes.proxy().app.infos), "stored_object", lambda *_: ObjectInfo(503))
     assert s3("DELETE", bucket, "k").status == 503
     assert versions(s3, bucket) == ["null"]

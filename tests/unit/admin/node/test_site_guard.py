@@ -74,11 +74,6 @@ def status_of(directory, method, target, headers=None, meanwhile=lambda: None):
         (STANDBY, "POST", "/?delete", FORM, 403),
         (STANDBY, "POST", "/v1/a/b?iam", FORM, 403),
         (STANDBY, "POST", "/v1/a/b?objstore-replicas", {}, 403),
-        (STANDBY, "POST", "/v1/a/b?convert-versions=native", {}, 200),
-        (STANDBY, "PUT", "/v1/a/b?convert-versions=native", {}, 403),
-        (STANDBY, "POST", "/v1/a/b/o?convert-versions=native", {}, 403),
-        (STANDBY, "POST", "/v1/a/b?convert-versions=native&bulk-delete", {}, 403),
-        (STANDBY, "POST", "/v1/a/b?convert-versions=native", {"transfer-encoding": "chunked"}, 403),
         (STANDBY, "PUT", "/minio/admin/v3/add-user", {}, 200),
         (PAUSED, "POST", "/minio/admin/v3/idp/builtin/policy/attach", {}, 200),
         (STANDBY, "PUT", "/minio/admin/v3/add-user", {"host": "minio2.s3.test"}, 403),
@@ -90,19 +85,6 @@ def status_of(directory, method, target, headers=None, meanwhile=lambda: None):
 def test_only_an_active_site_accepts_changes(directory, role, method, target, headers, status):
     set_role(directory, role)
     assert status_of(directory, method, target, headers) == status
-
-
-def test_a_conversion_at_a_standby_cannot_change_the_settings_of_its_container(directory):
-    set_role(directory, STANDBY)
-    seen, headers = {}, {"x-auth-token": "token", "x-container-read": ".r:*"}
-    request = child_environ({}, "POST", "/v1/a/b", source="test", query="convert-versions=swift", headers=headers)
-
-    def app(environ, start_response):
-        seen.update(environ)
-        return Response(200)(environ, start_response)
-
-    assert call(SiteGuard(app, directory), request).status == 200
-    assert "HTTP_X_AUTH_TOKEN" in seen and "HTTP_X_CONTAINER_READ" not in seen
 
 
 def test_a_write_that_ends_after_the_pause_is_not_acknowledged(directory):

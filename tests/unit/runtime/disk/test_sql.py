@@ -9,6 +9,7 @@ import apsw
 import pytest
 
 from objstore.runtime.disk.sql import WRONG_CHECKSUM, Connection, result_code
+from objstore.runtime.disk.sql_header import SUSPENDED_ID
 from objstore.storage.db.connection import connect, is_busy, is_corrupt, is_missing
 
 FETCHES = {
@@ -63,7 +64,7 @@ def test_a_wrong_checksum_keeps_its_code_when_it_passes_through_another_connecti
             connection.execute("CREATE TABLE t (a)")
             connection.executemany("INSERT INTO t VALUES (?)", [("a" * 3000,), ("b" * 3000,), ("last" * 750,)])
             if name == "target":
-                connection.suspend_checksums()
+                connection.execute(f"PRAGMA application_id = {SUSPENDED_ID}")
     (tmp_path / "source").write_bytes((tmp_path / "source").read_bytes().replace(b"last", b"lost", 1))
     with (
         closing(Connection(tmp_path / "source")) as source,

@@ -1,7 +1,6 @@
 """Deleting a container while other clients use it, over real storage servers and through several proxies."""
 
 import json
-import math
 
 import pytest
 
@@ -56,9 +55,9 @@ def test_a_delete_that_is_refused_changes_nothing_that_others_see(strong_nodes, 
 def at_look(monkeypatch):
     """at_look(number, action): just before a DELETE looks at its container for the third time, say.
 
-    The DELETE omits no step, as with the servers of release 0.4. test_quick_deletion.py covers the omissions.
+    The DELETE omits no step. test_quick_deletion.py covers the omissions.
     """
-    monkeypatch.setattr(container_deletion, "ENTRIES_FORMAT", math.inf)
+    monkeypatch.setattr(container_deletion, "_seems_empty", lambda info: False)
     monkeypatch.setattr(container_deletion, "_closed_since", lambda write: "")
     look, looks, actions = InfoCache.container_with_rows, [], {}
 

@@ -7,13 +7,15 @@ import pytest
 from objstore.core.wire.container_change import CLOSED
 from objstore.replication.fragments.settle import Settlement
 from tests.integration.proxy.server.erasure.conftest import SMALL, Site, body_of, running
+from tests.support.packed import write_only_files
 from tests.support.reconstruction import CodedDrives
 
 BODY = body_of(SMALL)
 
 
 @pytest.fixture
-def site(tmp_path):
+def site(tmp_path, monkeypatch):
+    write_only_files(monkeypatch)
     with running(tmp_path, 2, 2) as nodes:
         made = Site(nodes)
         made.interrupted_put(BODY, prepared=(0, 1, 2))

@@ -12,7 +12,7 @@ from objstore.backend.daemon.pace import Pacer
 from objstore.backend.daemon.pass_ import PassReport
 from objstore.core.bucket_move import MovePhase
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import versions_container
+from objstore.core.uploads import hidden_container
 from objstore.core.wire.probe import DriveSpace
 from objstore.http.wsgi import drive_probe
 from objstore.jobs.move import scan
@@ -93,10 +93,10 @@ def test_a_hidden_container_that_is_created_during_the_move_arrives_too(world):
     world.advance(bucket)
     assert s3("PUT", bucket, query={"versioning": ""}, body=VERSIONING).status == 200
     assert Upload(s3, bucket).put(1, b"part").status == 200
-    assert world.report(bucket)["move"]["objects_left"] == 2
+    assert world.report(bucket)["move"]["objects_left"] == 1
     world.finish(bucket)
-    assert world.record(versions_container(bucket)).phase is MovePhase.DONE
-    assert list(world.stored(bucket).values()) == [["silver"]] * 4
+    assert world.record(hidden_container(bucket)).phase is MovePhase.DONE
+    assert list(world.stored(bucket).values()) == [["silver"]] * 3
 
 
 @pytest.mark.long
