@@ -10,7 +10,6 @@ protects the downloads that have no hold yet. See doc/formats/objects.md.
 """
 
 import hashlib
-import re
 
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import bucket_of, is_swift_upload_container
@@ -25,14 +24,14 @@ LIFE_S = 90.0
 _POLICY = 0
 _USES_RESERVE = OriginatingRequest(uses_reserve=True)
 """A full store still queues deletions, so it must accept holds too."""
-_LAST_ELEMENT = re.compile(r"[^/\0]*\Z")
 
 
 def upload_key(account: str, container: str, obj: str) -> str | None:
     """Returns the key that all parts of an upload share, given one of them, or None for any other object."""
     if bucket_of(container) is None and not is_swift_upload_container(container):
         return None
-    prefix = f"{account}/{container}/{_LAST_ELEMENT.sub('', obj)}"
+    end = max(obj.rfind("/"), obj.rfind("\0")) + 1
+    prefix = f"{account}/{container}/{obj[:end]}"
     return hashlib.sha256(prefix.encode("utf-8", "surrogateescape")).hexdigest()[:32]
 
 
