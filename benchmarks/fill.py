@@ -268,7 +268,7 @@ class _Disks:
         self.add_database(broker.KIND, (ACCOUNT,), initialize)
 
     def places(self, node: str) -> PartitionDirectories:
-        return PartitionDirectories(Devices(self._directory.nodes / node, False), HastyFs())
+        return PartitionDirectories(Devices(self._directory.nodes / node, False))
 
     def stamps(self, kind: str, node: str, partitions: Sequence[int]) -> list[bytes]:
         now_s = time.time()

@@ -33,8 +33,9 @@ def moment(operation):
 
 
 RECORDED = [each for name in FILES for each in backend.operations(load(VECTORS / f"{name}.jsonl"))]
-# Swift's encrypting proxy sends a PUT with footers, which our servers do not accept.
-OPERATIONS = sorted((each for each in RECORDED if not each[0].startswith("footers.enc-")), key=moment)
+# Only Swift sends a PUT with footers, or a row that creates its container.
+ONLY_OF_SWIFT = ("footers.enc-", "direct-container.row-put-autocreate")
+OPERATIONS = sorted((each for each in RECORDED if not each[0].startswith(ONLY_OF_SWIFT)), key=moment)
 # Uploaded without a tap: what filters join, and what first needs it.
 EARLIER = list(earlier_objects(OPERATIONS))
 NEEDS_EARLIER = "footers.slo-put"

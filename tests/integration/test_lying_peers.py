@@ -76,7 +76,7 @@ def peers():
 
 
 def tell_rows(node):
-    rows = ContainerRows(client(), SimClock().monotonic)
+    rows = ContainerRows(client())
     return rows.send_many(node, 7, "a/c", {"x-timestamp": ts(5).internal}, b"[]")
 
 
@@ -165,7 +165,7 @@ def deferred(tmp_path):
     path = pending.save_update(Fs(), layout, 0, SECRETS.hash_path("a", "c", "o"), ts(5), update)
 
     def run(nodes):
-        rows = ContainerRows(client(), SimClock().monotonic)
+        rows = ContainerRows(client())
         devices, ring = Devices(tmp_path, mount_check=False), ring_of(nodes)
         return make_runner(ObjectUpdater(devices, POLICIES, SECRETS, lambda: ring, rows, SimClock())).run_once()
 

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from unittest.mock import patch
 
 import pytest
 
@@ -56,7 +57,7 @@ def places(proxy, kind):
 def lose(nodes, number, kind):
     """Its drive is emptied, as far as this kind goes."""
     drive = nodes.device_root(number) / f"sd{number}"
-    for partition in list(drive.glob(f"{kind}s/[0-9]*")):  # The running server keeps its empty log.
+    for partition in list(drive.glob(f"{kind}s/[0-9]*")):  # A running object server keeps its empty log.
         shutil.rmtree(partition, ignore_errors=True)
     forget_settings(drive, f"{kind}s")
     mark_stale(Fs(), drive)
@@ -82,7 +83,9 @@ def hurt(nodes, proxy, kind):
     """Of the three primaries one has missed the last write, and one has lost it; the third has it."""
     behind, lost, holder = places(proxy, kind)
     proxy.put(f"{CONTAINER}/first", body=b"a")
-    with Away(nodes, behind, f"{kind}s"):
+    # An object server would notice that its log has been exchanged.
+    refusing = patch.object(nodes, "refuses", lambda of, node, _: of == kind and node not in (lost, holder))
+    with refusing if kind == "object" else Away(nodes, behind, "containers"):
         assert proxy.put(PATH, body=b"new").status == 201
     lose(nodes, lost, kind)
     return behind, lost, holder
@@ -115,7 +118,7 @@ def test_nothing_is_promised_while_the_one_who_has_it_is_away(nodes, proxy, kind
 
 @KINDS
 def test_a_backfilled_replica_counts_again(nodes, proxy, kind, hurt):
-    assert catch_up(nodes, hurt[1], kind) == 0
+    assert {catch_up(nodes, hurt[1], each) for each in {kind, "container"}} == {0}  # A read needs the settings too.
     nodes.unplug(hurt[2])
     assert shown(proxy, kind) == WHOLE[kind]
 

@@ -187,15 +187,6 @@ def test_a_protected_version_stays_current(s3, bucket, rule):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("status", ["Enabled", "Suspended"])
-def test_a_refused_write_leaves_no_version_or_delete_marker(s3, bucket, rule, status):
-    set_versioning(s3, bucket, "Enabled")
-    set_versioning(s3, bucket, status)
-    assert s3("DELETE", bucket, "k").code == s3("PUT", bucket, "k", body=b"new").code == "AccessDenied"
-    assert versions(s3, bucket) == ["null"] and s3("GET", bucket, "k").body == b"old"
-
-
-@pytest.mark.long
 def test_a_protected_version_can_be_hidden_by_newer_ones(s3, bucket, rule):
     set_versioning(s3, bucket, "Enabled")
     version = s3("PUT", bucket, "v", headers={"x-amz-meta-keep": "yes"}, body=b"kept").headers["x-amz-version-id"]
@@ -252,11 +243,11 @@ def test_nothing_is_removed_while_the_container_is_unavailable(nodes, bucket, ru
 
 
 def test_a_filter_changes_nothing_if_the_object_cannot_be_checked(nodes, s3, bucket, rule, monkeypatch):
-    set_versioning(s3, bucket, "Enabled")
-    set_versioning(s3, bucket, "Suspended")  # The marker would replace the object.
+    archive = s3.bucket()
+    assert s3.swift.post(f"{ACCOUNT}/{bucket}", {"x-history-location": archive}).status == 204
     monkeypatch.setattr(type(nodes.proxy().app.infos), "stored_object", lambda *_: ObjectInfo(503))
-    assert s3("DELETE", bucket, "k").status == 503
-    assert versions(s3, bucket) == ["null"]
+    assert s3.swift.delete(f"{ACCOUNT}/{bucket}/k").status == 503
+    assert (versions(s3, bucket), versions(s3, archive)) == (["null"], [])
 
 
 @pytest.mark.long

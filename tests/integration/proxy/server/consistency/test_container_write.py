@@ -57,7 +57,7 @@ def test_a_delete_that_is_tried_again_after_that_is_listed_as_done(strong_nodes,
 @pytest.mark.long
 def test_a_container_is_deleted_and_listed_no_more_while_all_disks_are_full(machines, monkeypatch):
     def is_full(self, device, *_):
-        raise InsufficientStorage(device)
+        raise InsufficientStorage(device, "it is full")
 
     monkeypatch.setattr(Devices, "check_reserve", is_full)
     assert machines[0].delete(f"{ACCOUNT}/c").status == 204
