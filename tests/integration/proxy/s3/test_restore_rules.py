@@ -8,7 +8,9 @@ import pytest
 
 from objstore.core.entries import entry_name
 from objstore.core.uploads import hidden_container
+from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import page
+from objstore.proxy.object_layer.replicas.source import LocalSource
 from objstore.proxy.object_layer.service import ObjectService
 from objstore.proxy.s3.operations.multipart import completion
 from tests.integration.proxy.s3.test_restore import BODY, CUSTOMER_KEY
@@ -92,7 +94,8 @@ def test_a_proxy_that_encrypts_everything_encrypts_a_restored_version(nodes, buc
     bucket.site = Site(nodes.proxy(), inside=partial(encrypting, secrets={None: bytes(32)}))
     assert restore(bucket, old) == 201
     assert bucket.done("GET").headers[ENCRYPTION] == "AES256" and bucket.content() == BODY
-    names = [entry_name("k", each.time) for each in bucket.source.versions("k")]
+    source = LocalSource(InternalClient(bucket.site.system.app, "test"), "AUTH_main", bucket.name, with_bodies=True)
+    names = [entry_name("k", each.time) for each in source.versions("k")]
     stored = [nodes.proxy().get(f"/v1/AUTH_main/{bucket.name}/{name}", _RESERVED).body for name in sorted(names)]
     assert [(len(body), body == BODY) for body in stored] == [(len(BODY), False), (len(BODY), True)]
 
