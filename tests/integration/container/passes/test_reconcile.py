@@ -399,6 +399,7 @@ class TestEnqueueing:
 )
 def test_what_is_sent_is_what_swift_sends(misplaced, operation, kind, method):
     """With the recorded time, so that every derived timestamp is the recorded one."""
+    misplaced.proxy = misplaced.nodes.decline_write_channels().proxy()
     misplaced.at = Timestamp.parse("1795238510.65661")
     misplaced.stray(**{"x-object-meta-stray": "1", "content-type": "text/plain"})
     misplaced.nodes.seen.clear()
