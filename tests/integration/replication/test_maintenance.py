@@ -60,6 +60,6 @@ def test_a_failing_drive_counts_as_a_failure_of_the_pass(nodes, monkeypatch, cap
 
 
 @pytest.mark.long
-def test_only_packed_policies_and_whole_passes_have_maintenance(nodes):
-    assert [(job.device, job.policy_index) for job in maintenance_jobs(nodes, EVERYTHING)] == [("sd0", 0)]
+def test_only_whole_passes_have_maintenance_and_for_every_policy(nodes):
+    assert [(job.device, job.policy_index) for job in maintenance_jobs(nodes, EVERYTHING)] == [("sd0", 0), ("sd0", 2)]
     assert maintenance_jobs(nodes, PassScope(partitions=frozenset({1}))) == []
