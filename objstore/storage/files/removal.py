@@ -15,7 +15,7 @@ are:
 
 import os
 from collections.abc import Collection, Iterable
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.hashes import INVALID, LOCK, LOCK_TIMEOUT_S, PICKLE, PartitionHashes
@@ -55,22 +55,40 @@ def remove_confirmed(
     return removed
 
 
-def remove_superseded(
-    fs: Fs, partition_path: str, hash_hex: str, names: Collection[str], *, is_copy: bool = False
-) -> None:
-    """Removes files that a durable packed record has superseded or replaced. Raises LockTimeout or OSError.
+def remove_superseded(fs: Fs, partition_path: str, hash_hex: str, names: Collection[str]) -> None:
+    """Removes files that a durable packed record has superseded or replaced. Raises LockTimeout or OSError."""
+    suffix = hash_hex[-3:]
+    directory = f"{partition_path}/{suffix}/{hash_hex}"
+    with suppress(FileNotFoundError), PartitionHashes(fs, partition_path).changing(suffix):
+        _discard_files(fs, directory, names)
+        fs.sync_directory(directory)  # The record may be removed later, and these files must not be back then.
+        if fs.remove_directory(directory):
+            fs.remove_directory(f"{partition_path}/{suffix}")
 
-    is_copy: The records have the same content, so it does no harm if a power failure brings the files back.
+
+def remove_packed(
+    fs: Fs, partition_path: str, hash_hex: str, names: Collection[str], records: AbstractContextManager[bool]
+) -> None:
+    """Removes files whose copies are durable records. It does no harm if a power failure brings them back.
+
+    records: Holds the log's lock, and tells whether the copies are still there. Otherwise the files stay.
+
+    Raises LockTimeout or OSError.
     """
     suffix = hash_hex[-3:]
     directory = f"{partition_path}/{suffix}/{hash_hex}"
     with suppress(FileNotFoundError), PartitionHashes(fs, partition_path).changing(suffix):
-        for name in sorted(names, reverse=True):  # Overflow files begin with a dot, and go after their owners.
-            fs.discard(f"{directory}/{name}")
-        if not is_copy:
-            fs.sync_directory(directory)  # The record may be removed later, and these files must not be back then.
+        with records as has_copies:
+            if not has_copies:
+                return
+            _discard_files(fs, directory, names)
         if fs.remove_directory(directory):
             fs.remove_directory(f"{partition_path}/{suffix}")
+
+
+def _discard_files(fs: Fs, directory: str, names: Collection[str]) -> None:
+    for name in sorted(names, reverse=True):  # Overflow files begin with a dot, and go after their owners.
+        fs.discard(f"{directory}/{name}")
 
 
 def remove_partition(fs: Fs, partition_path: str) -> bool:

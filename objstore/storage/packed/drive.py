@@ -178,12 +178,13 @@ class PolicyDrive:
         parts = self.look(address)
         if not parts.row or not parts.files:
             return
-        if not set(names_of(parts.row)) <= set(parts.live.names) - {written}:
+        replaced = {written} & set(parts.files)  # Once the file has been packed, the record is its only copy.
+        if not set(names_of(parts.row)) <= set(parts.live.names) - replaced:
             if not written:
                 self.sync_files(address)
             with self.log.begin() as transaction:
                 now = self.look_within(transaction, address)
-                kept = set(names_of(now.row)) & set(now.live.names) - {written}
+                kept = set(names_of(now.row)) & set(now.live.names) - replaced
                 if (now.row, now.files) == (parts.row, parts.files):
                     transaction.keep(now.key, sorted(kept))
         self.remove_files(address, parts.live.obsolete)

@@ -6,6 +6,7 @@ tolerate. Timestamps and visible names stay the same, so neither replication nor
 
 import os
 from collections.abc import Iterator
+from contextlib import contextmanager
 from hashlib import md5
 from itertools import islice
 from typing import NamedTuple
@@ -20,6 +21,7 @@ from objstore.storage.integrity import body_problem
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.objects import ObjectParts
 from objstore.storage.packed.records import ADDED, BODY_BYTES_MAX, ONLY, Record, encode_metadata
+from objstore.storage.packed.rows import names_of
 from objstore.storage.resolve import DATA, DURABLE
 
 BATCH_OBJECTS, BATCH_BYTES = 128, 2 << 20
@@ -108,11 +110,20 @@ class SmallFiles:
                     for name, (path, headers, body, crc) in records.items():
                         metadata = encode_metadata(path, headers, body)
                         transaction.add(kind, now.key, name.encode(), metadata, body, crc, transaction.now_ticks)
-                    packed.append(parts)
-        for parts in packed:
+                    packed.append((parts, set(records)))
+        for parts, names in packed:
             directory = os.path.dirname(os.path.dirname(parts.directory))
-            removal.remove_superseded(drive.fs, directory, parts.key.hex(), parts.files, is_copy=True)
+            removal.remove_packed(drive.fs, directory, parts.key.hex(), parts.files, self._holding(parts.key, names))
         return len(packed)
+
+    @contextmanager
+    def _holding(self, key: bytes, names: set[str]) -> Iterator[bool]:
+        """Holds the log's lock, and yields whether an object still has these records.
+
+        The write of a file ends by removing the record of the same name (PolicyDrive.settle()), which may be its copy.
+        """
+        with self._drive.log.begin() as transaction:
+            yield names <= set(names_of(transaction.row(key)))
 
 
 def _is_corrupt(headers: dict[str, str], body: bytes, crc: int) -> bool:

@@ -10,6 +10,7 @@ import pytest
 from objstore.core.errors import InsufficientStorage, Promised
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.files import removal
 from objstore.storage.packed import objects
 from objstore.storage.packed.aborts import AbortCensus
 from objstore.storage.packed.compaction import MERGE_AFTER_S
@@ -196,3 +197,43 @@ def test_an_abort_is_noticed_at_once_and_for_as_long_as_it_exists(tmp_path, monk
     directory.mkdir()
     (directory / "promise-x").touch()
     assert not census.may_have_aborts()
+
+
+def post_without_settling(start, monkeypatch):
+    """Changes a small object that is a file. Returns an engine, and a function that ends the write."""
+    engine, settling = start(), []
+    store(start(writes_files=True), 0, b"body")
+    drive = engine.drive("sda", 0)
+    with monkeypatch.context() as patch:
+        patch.setattr(drive, "settle_after", lambda *arguments: settling.append(arguments))
+        engine.post(address(0), ts(NOW + 1), {"x-object-meta-colour": "red"}, None)
+    return engine, lambda: drive.settle_after(*settling.pop())
+
+
+def test_a_post_that_settles_while_its_file_is_packed_survives(start, monkeypatch):
+    engine, settle = post_without_settling(start, monkeypatch)
+    remove = removal.remove_packed
+
+    def remove_late(*arguments):
+        settle()
+        remove(*arguments)
+
+    monkeypatch.setattr(removal, "remove_packed", remove_late)
+    assert pack_files(start()) == 1
+    with engine.open(address(0)) as stored:
+        assert (stored.timestamp, stored.body.pread(stored.size, 0)) == (ts(NOW + 1), b"body")
+
+
+def test_a_post_that_settles_after_an_interrupted_packing_survives(start, monkeypatch):
+    class Failing(Fs):
+        def discard(self, path):
+            if path.endswith(".data"):
+                raise OSError(errno.EIO, "Input/output error")
+            return super().discard(path)
+
+    engine, settle = post_without_settling(start, monkeypatch)
+    with pytest.raises((OSError, InsufficientStorage)):
+        pack_files(start(Failing()))
+    settle()
+    with engine.open(address(0)) as stored:
+        assert (stored.timestamp, stored.body.pread(stored.size, 0)) == (ts(NOW + 1), b"body")
