@@ -19,4 +19,5 @@ def test_the_script_runs_against_an_earlier_release(tmp_path):
     names = {line.partition(" =")[0] for line in found.stdout.splitlines()}
     assert {"route agent POST /v1/join", "route proxy GET /healthcheck", "command objstore up"} <= names
     assert "setting [DEFAULT] drive_timeout" not in names, "this setting is newer than the release"
-    assert names <= {line.partition(" =")[0] for line in kept.read()}
+    removed = {f"route agent PUT /v1/{name}" for name in ("access-keys", "token-key", "users")}
+    assert names - removed <= {line.partition(" =")[0] for line in kept.read()}
