@@ -250,7 +250,7 @@ def test_a_put_that_ends_too_late_is_taken_back(strong_nodes, machines, at_look,
         eventually(lambda: len(strong_nodes.asked("container", "PUT")) > rows, "no row came")
 
     putting = green.spawn(second.put, f"{CONTAINER}/o", chunks=body())
-    eventually(lambda: strong_nodes.asked("object", "PUT"), "no server was asked")
+    eventually(lambda: strong_nodes.asked("object", "STAGE"), "no server was asked")
     at_look(3, release)
     assert [first.delete(CONTAINER).status, putting.join().status] == [204, 503]
     assert [first.get(CONTAINER).status, second.get(CONTAINER).status] == [404, 404]

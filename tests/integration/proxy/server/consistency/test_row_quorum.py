@@ -5,6 +5,8 @@ import time
 
 import pytest
 
+from objstore.core.http.headers import environ_key
+from objstore.core.wire.update_targets import AGAIN
 from tests.support.packed import write_only_files
 from tests.support.storage_nodes import STRONG, StorageNodes
 
@@ -161,8 +163,8 @@ def test_who_has_not_done_the_write_is_not_waited_for_again(nodes, proxy, primar
     refuses_row = nodes.refuses
     nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", away) or refuses_row(kind, node, environ)
     assert put(proxy) == 201
-    asked = [node for kind, node, method, *_ in nodes.seen if (kind, method) == ("object", "PUT")]
-    assert len(asked) > len(set(asked)) and asked.count(away) == 1
+    resent = [node for kind, node, *_, environ in nodes.seen if kind == "object" and environ_key(AGAIN) in environ]
+    assert resent and away not in resent
 
 
 @pytest.mark.long

@@ -1,15 +1,16 @@
 """Two proxies choose the same timestamp for different writes of one object."""
 
+from functools import partial
 from hashlib import md5
 
 import pytest
 
 from objstore.core.policy import ErasureScheme
-from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import plain
 from objstore.object.handlers.put import PutHandler
 from objstore.proxy.authz.original_time import ORIGINAL_TIME
+from objstore.proxy.server.handlers.entry_additions import EntryAddition
 from objstore.runtime.clock import SystemClock
 from objstore.storage.resolve import committed_name
 from tests.integration.proxy.server.erasure.conftest import LARGE, SMALL, body_of
@@ -149,45 +150,44 @@ def test_a_refused_write_does_not_remove_an_equal_version_of_another_request(sit
     assert current.body == ONE if body else current.code == "NoSuchKey"
 
 
-@pytest.mark.long
+def before_next_entry(monkeypatch, action):
+    """Calls action() when the next addition of an entry has its promises, but has not sent the entry yet."""
+    execute, actions = EntryAddition.execute, [action]
+
+    def delayed(write, attempt):
+        if actions:
+            actions.pop()()
+        return write(attempt)
+
+    monkeypatch.setattr(EntryAddition, "execute", lambda addition, write: execute(addition, partial(delayed, write)))
+
+
+@pytest.mark.long  # The other import waits until the promises of the first have expired.
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
-def test_a_refused_import_does_not_remove_the_version_that_an_equal_one_has_stored(site, method):
+def test_a_refused_import_does_not_remove_the_version_that_an_equal_one_has_stored(site, monkeypatch, method):
     s3 = S3Site(site.proxy)
     bucket = s3.bucket()
     assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
     old = s3("PUT", bucket, "key", headers={ORIGINAL_TIME: "1600000000.00000"}, body=OLD).headers
     headers, winners = {ORIGINAL_TIME: "1700000000.00000", "if-match": old["etag"]}, []
     body = ONE if method == "PUT" else b""
-
-    def import_before_the_version(environ):
-        if environ["REQUEST_METHOD"] == "PUT" and "\0key\0" in environ["PATH_INFO"]:
-            s3.swift.faults.clear()
-            winners.append(s3(method, bucket, "key", headers=headers, body=body))
-            environ.pop(CONDITION, None)  # This write has been admitted, and its promises have expired since.
-
-    s3.swift.faults.append(import_before_the_version)
+    before_next_entry(monkeypatch, lambda: winners.append(s3(method, bucket, "key", headers=headers, body=body)))
     assert s3(method, bucket, "key", headers=headers, body=body).status >= 400
     assert [each.headers["x-amz-version-id"] for each in winners] == [headers[ORIGINAL_TIME]]
     versions = s3("GET", bucket, query={"versions": ""}).texts("VersionId")
     assert versions == [headers[ORIGINAL_TIME], old["x-amz-version-id"]]
 
 
-@pytest.mark.long
-def test_two_imports_of_a_delete_marker_leave_one_marker(site):
+@pytest.mark.long  # The other import waits until the promises of the first have expired.
+def test_two_imports_of_a_delete_marker_leave_one_marker(site, monkeypatch):
     s3, original = S3Site(site.proxy), {ORIGINAL_TIME: "1700000000.00000"}
     bucket = s3.bucket()
     assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
     assert s3("PUT", bucket, "key", headers={ORIGINAL_TIME: "1600000000.00000"}, body=OLD).status == 200
-    responses = []
-
-    def import_before_the_marker(environ):
-        if environ["REQUEST_METHOD"] == "PUT" and "\0key\0" in environ["PATH_INFO"]:
-            s3.swift.faults.clear()
-            responses.append(s3("DELETE", bucket, "key", headers=original))
-
-    s3.swift.faults.append(import_before_the_marker)
-    responses.append(s3("DELETE", bucket, "key", headers=original))
-    assert [each.headers["x-amz-version-id"] for each in responses] == [original[ORIGINAL_TIME]] * 2
+    winners = []
+    before_next_entry(monkeypatch, lambda: winners.append(s3("DELETE", bucket, "key", headers=original)))
+    assert s3("DELETE", bucket, "key", headers=original).status == 412  # As for any repetition of an import.
+    assert [each.headers["x-amz-version-id"] for each in winners] == [original[ORIGINAL_TIME]]
     assert s3("GET", bucket, query={"versions": ""}).texts("VersionId") == [original[ORIGINAL_TIME], "1600000000.00000"]
 
 

@@ -12,6 +12,7 @@ from objstore.proxy.server.write import fragment_upload
 from objstore.proxy.server.write.replicated_write import ReplicatedWrite
 from objstore.runtime import green
 from tests.integration.proxy.server.erasure.conftest import LARGE, SEGMENT, SMALL, Site, body_of, running
+from tests.support.packed import write_only_files
 from tests.support.storage_nodes import STRONG, eventually
 
 OLD, NEW = body_of(SMALL, 1), body_of(SMALL, 2)
@@ -321,6 +322,7 @@ def test_a_conditional_put_waits_for_a_slow_server_that_decides_it(site):
 
 @pytest.mark.long
 def test_a_slow_primary_gets_the_commit_although_its_handoff_responds_after_it(tmp_path, monkeypatch):
+    write_only_files(monkeypatch)
     with running(tmp_path, 2, 2, spare=1) as nodes:
         site, responded, record = Site(nodes, lend_timeout="0.05"), [], ReplicatedWrite.record
 

@@ -192,7 +192,8 @@ def test_the_expirer_removes_an_object_from_either_policy(world, is_converted):
 
 
 @pytest.mark.long
-def test_a_moved_bucket_costs_the_requests_of_any_other(world):
+def test_a_moved_bucket_costs_the_requests_of_any_other(world, monkeypatch):
+    monkeypatch.setattr(BatchedWrite, "channels", lambda *_: [])  # The nodes list only HTTP requests.
     moved, other = Bucket(world), world.proxy.new_container({"x-storage-policy": "silver"})
     world.move(moved.name, "silver")
 

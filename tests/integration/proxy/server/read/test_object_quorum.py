@@ -192,7 +192,13 @@ def test_a_version_that_other_writes_keep_from_a_majority_is_not_returned(proxy,
 
 
 @pytest.mark.long
-def test_of_three_copies_that_differ_the_one_that_is_answered_is_on_a_majority(nodes, proxy, primaries, three_differ):
+def test_of_three_copies_that_differ_the_one_that_is_answered_is_on_a_majority(nodes, proxy, primaries):
+    """Servers miss the writes by refusing them, because one whose log has been rolled back counts as stale."""
+    assert proxy.put(PATH, body=b"old").status == 201
+    for holder, body in ((primaries[1], b"never acknowledged"), (primaries[2], b"nor this")):
+        nodes.refuses = lambda kind, node, environ, holder=holder: kind == "object" and node != holder
+        assert nodes.proxy().put(PATH, body=body).status == 503
+    nodes.refuses = lambda kind, node, environ: False
     assert several(proxy, times=1) == {(200, b"nor this")}
     nodes.unplug(primaries[2])
     assert several(proxy) == {(200, b"nor this")}
