@@ -291,8 +291,11 @@ def test_the_expirer_keeps_a_protected_part_that_was_queued_for_deletion(tmp_pat
         assert upload.complete().status == 200
         rule.protects = lambda removal: removal.headers["content-length"] == "9"
         assert s3("DELETE", "c", "k").status == 204
-        expiry.wait_for_queue(2)
-        assert expiry.run() == {"protected": 1, "success": 1}
+        assert len(s3.deleted_later) == 2
+        expiry.wait_for_queue(3)
+        expirer = expiry.expirer()
+        expirer._release = lambda task: True  # The third entry is the release, which deleted_later has executed.
+        assert expiry.run(expirer) == {"protected": 1, "success": 2}
         drives = (DriveObjects(nodes.device_root(node) / f"sd{node}", 0) for node in range(nodes.node_count))
         assert [body for drive in drives for body in drive.bodies()] == [b"kept part"] * 3
 

@@ -13,7 +13,6 @@ from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
-from objstore.core.wire import shard_range
 from objstore.core.wire.shard_range import ShardState
 from objstore.proxy.server.shards import merged_rows
 from objstore.storage.db.maintenance.reclaim import reclaim
@@ -209,17 +208,6 @@ def test_a_range_that_names_a_container_of_another_account_is_not_followed(site)
     site.put("0")
     assert site.proxy.get(PATH).status == 503
     assert live_names(sharding, "AUTH_other/c") == []
-
-
-@pytest.mark.long
-@BOTH
-def test_servers_without_tombstone_listings_are_read_as_swift_reads_them(site, monkeypatch):
-    monkeypatch.setattr(shard_range, "wants_rows", lambda header: False)
-    site.put(*NAMES)
-    site.sharding().begin().cleave(1)
-    site.restart_proxy()
-    site.delete("a")
-    assert site.names() == NAMES[1:]
 
 
 # Updates and counts

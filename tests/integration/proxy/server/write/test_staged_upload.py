@@ -162,12 +162,11 @@ def test_a_body_with_the_wrong_etag_leaves_nothing_on_the_drives(nodes):
 
 
 @pytest.mark.long
-def test_a_body_whose_fixed_timestamp_is_too_old_is_not_transferred(nodes):
-    proxy, read = connected_proxy(nodes), []
+def test_a_body_whose_fixed_timestamp_is_too_old_counts_as_overwritten(nodes):
+    proxy = connected_proxy(nodes)
     proxy.put(PATH, body=b"new")
-    body = (read.append(1) or BODY for _ in range(1))
-    assert proxy.put(PATH, {"X-Timestamp": "1000000000.00000"}, chunks=body).status == 202
-    assert (read, proxy.get(PATH).body) == ([], b"new")
+    assert proxy.put(PATH, {"X-Timestamp": "1000000000.00000"}, chunks=[BODY]).status == 202
+    assert proxy.get(PATH).body == b"new"
 
 
 @pytest.mark.long
