@@ -394,7 +394,7 @@ def test_a_read_waits_for_the_new_date_of_a_write_that_is_withdrawn(strong, belo
     monkeypatch.setattr(aborted_writes, "ABORTED_S", 600.0)
     go_on, waiting = strong.hold(
         lambda environ: environ["REQUEST_METHOD"] == "PUT" and environ["HTTP_X_TIMESTAMP"] != below_a_post.internal,
-        lambda node, method: node == strong.primaries[2] and method in (*READS, "PROMISE"),
+        lambda node, method: node == strong.primaries[2] and method in READS,
     )
     writing = green.spawn(strong.slow.put, PATH, body=b"new")
     eventually(lambda: len(waiting) == 3, "it is dated again")
