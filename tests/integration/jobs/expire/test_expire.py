@@ -137,6 +137,12 @@ def _entry_count(reply):
 
 
 @pytest.fixture
+def over_http(nodes):
+    """Writes travel as HTTP requests, whose headers the nodes record."""
+    nodes.decline_write_channels()
+
+
+@pytest.fixture
 def expiry(nodes):
     return Expiry(nodes)
 
@@ -197,7 +203,7 @@ def test_what_is_not_due_stays(expiry):
 
 
 @pytest.mark.long
-def test_the_delete_says_when_the_object_was_to_go_and_leaves_the_queue_alone(expiry):
+def test_the_delete_says_when_the_object_was_to_go_and_leaves_the_queue_alone(over_http, expiry):
     expiry.put()
     expiry.wait_for_queue()
     expiry.nodes.seen.clear()
@@ -462,7 +468,7 @@ class TestManyOfOneContainer:
 
     @pytest.mark.long
     @pytest.mark.parametrize("lie", [{"X-Backend-Sharding-State": "sharding"}, {"X-Backend-Storage-Policy-Index": "x"}])
-    def test_a_container_that_may_be_sharded_is_told_by_the_object_servers(self, many, lie):
+    def test_a_container_that_may_be_sharded_is_told_by_the_object_servers(self, over_http, many, lie):
         def app(environ, start_response):
             if environ["REQUEST_METHOD"] == "HEAD" and environ["PATH_INFO"] == "/v1/AUTH_a/c":
                 return Response(204, {**lie}, b"")(environ, start_response)
@@ -509,7 +515,7 @@ def test_what_came_of_a_pass_stands_in_recon(expiry):
     [("expirer.run#5", "object", "DELETE"), ("expirer.run#11", "container", "DELETE")],
     ids=["the object", "the entry"],
 )
-def test_what_is_sent_is_what_swift_sends(expiry, operation, kind, method):
+def test_what_is_sent_is_what_swift_sends(over_http, expiry, operation, kind, method):
     expiry.put()
     expiry.wait_for_queue()
     expiry.nodes.seen.clear()
