@@ -101,7 +101,7 @@ class Way:
         if method == "PUT":
             environ["CONTENT_LENGTH"] = str(len(body) if length is None else length)
             environ["wsgi.input"] = BytesInput(body) if length is None else IteratorInput(iter(body), length)
-        self.environs.append(environ)
+        self.environs.append(dict(environ))  # The destination adds its own headers.
         return _Answer(call(page(lie) if lie else self._app, environ))
 
     def asked(self):
