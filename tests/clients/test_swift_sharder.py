@@ -12,7 +12,7 @@ from tests.clients.s3 import ADMIN, Aws
 from tests.clients.swift_programs import SwiftPrograms
 from tests.s3.client import Client
 from tests.s3.signing import Signer
-from tests.support.cluster import Cluster
+from tests.support.cluster import Cluster, until
 from tests.support.packages import programs
 from tests.support.rounds import Part, Rounds
 
@@ -146,8 +146,13 @@ def test_a_sharded_container_survives_the_loss_of_a_node(tmp_path):
         assert not list(cluster.directory.nodes.glob("*/*/async_pending*/*/*"))
         with cluster.killed("n1"):
             shutil.rmtree(cluster.device_path("n1") / "containers")
-        for _ in range(2):
+
+        def is_healed():
             site.rounds.run(["container-replicator"])
+            return not list(cluster.device_path("n1").glob("damaged/containers/*/*/*"))
+
+        site.rounds.run(["container-replicator"])
+        until(is_healed, "no listing of n1 lacks rows", poll_s=2)
         assert [file.name for file in files_of_root(cluster)] == [files_of_root(cluster)[0].name] * 3
         site.rounds.run()
         with cluster.killed("n2"):

@@ -6,6 +6,7 @@ from functools import partial
 
 import pytest
 
+from objstore.migrate.upgrade.pending_files import merge_pending_files
 from objstore.migrate.upgrade.uploads import convert_uploads
 from tests.clients import swift_peer
 from tests.clients.swift_peer import ACCOUNT, KEY, USER
@@ -57,6 +58,7 @@ def test_swifts_uploads_are_completed_read_and_deleted(written, tmp_path, monkey
     (tmp_path / "ours").mkdir()
     with storage_nodes.StorageNodes(tmp_path / "ours", nodes=1) as nodes:
         shutil.copytree(drive, nodes.device_root(0) / "sd0", dirs_exist_ok=True)
+        merge_pending_files(nodes.device_root(0) / "sd0")
         s3 = S3Site(nodes.proxy(), ACCOUNT, min_segment_size="1")
         copied = []
         assert convert_uploads(s3.swift.app, ACCOUNT, "bucket", lambda _, size: copied.append(size)) == []
