@@ -16,6 +16,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from objstore.runtime.host.kernel import memfd_create
+
 MIB = 1 << 20
 _BLOCK = MIB
 _PATTERN_SIZE = 64 * MIB
@@ -256,7 +258,7 @@ def _run_large(load: Large, requests: Sequence[tuple[str, str]]) -> _Piece:
 
 def memory_file(size: int, body: bytes = b"") -> int:
     """Returns the descriptor of a memory file of `size` bytes, filled with `body` or with a repeated random block."""
-    fd = os.memfd_create("load")
+    fd = memfd_create("load")
     block = body or os.urandom(min(size, 4 * MIB))
     written = 0
     while written < size:
