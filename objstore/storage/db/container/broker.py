@@ -393,6 +393,9 @@ class ContainerBroker:
                 own = shards.own_range(connection) if shards.map_state(connection).generation else None
                 if own is not None and own.deleted:
                     return PutResult(before, False, is_closed=True)
+                # A deletion that was never confirmed has left the settings.
+                mark_deleted(connection, before, Timestamp.parse(before.delete_timestamp))
+                before = before._replace(metadata=read_info(connection).metadata)
                 index = default_index if policy_index is None else policy_index
                 set_policy(connection, before, index, timestamp.internal)
                 connection.execute("UPDATE container_info SET status_changed_at = ?", (timestamp.internal,))

@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.timestamp import Timestamp
+from objstore.core.wire.container_change import OPEN, is_confirmed
 from objstore.runtime.disk.sql import Connection
 from objstore.storage.db import metadata as meta
 from objstore.storage.db.container import current, schema, sync_links
@@ -73,21 +74,33 @@ def mark_deleted(connection: Connection, info: ContainerStat, timestamp: Timesta
     """Records a deletion. If the container's last PUT is older than the deletion, its metadata is removed too."""
     raise_timestamp(connection, "delete_timestamp", timestamp)
     if info.put_timestamp < timestamp.internal:
-        blank = meta.cleared_for_deletion(meta.parse(info.metadata), timestamp, meta.KEPT_AT_DELETE)
         connection.execute(
             "UPDATE container_info SET metadata = ?, status_changed_at = max(status_changed_at, ?)",
-            (meta.text_of(blank), timestamp.internal),
+            (meta.text_of(cleared_metadata(info, timestamp)), timestamp.internal),
         )
         current.follow_policy(connection)
 
 
 def delete_finally(connection: Connection, info: ContainerStat, timestamp: Timestamp) -> None:
-    """Works like mark_deleted(), but a newer PUT counts as having created the container again."""
-    mark_deleted(connection, info, timestamp)
+    """Works like mark_deleted(), but a newer PUT counts as having created the container again.
+
+    Until the deletion is confirmed, a late object can revive the container, which then needs its settings.
+    """
     if info.put_timestamp > timestamp.internal:
-        update_metadata(
-            connection, info, meta.cleared_for_deletion(meta.parse(info.metadata), timestamp, meta.KEPT_AT_DELETE)
+        raise_timestamp(connection, "delete_timestamp", timestamp)
+        update_metadata(connection, info, cleared_metadata(info, timestamp))
+    elif is_confirmed(timestamp.internal):
+        mark_deleted(connection, info, timestamp)
+    else:
+        raise_timestamp(connection, "delete_timestamp", timestamp)
+        update_metadata(connection, info, meta.with_timestamp([OPEN], timestamp))
+        connection.execute(
+            "UPDATE container_info SET status_changed_at = max(status_changed_at, ?)", (timestamp.internal,)
         )
+
+
+def cleared_metadata(info: ContainerStat, deleted_at: Timestamp) -> meta.Metadata:
+    return meta.cleared_for_deletion(meta.parse(info.metadata), deleted_at, meta.KEPT_AT_DELETE)
 
 
 def set_policy(connection: Connection, info: ContainerStat, index: int, changed_at: str) -> None:

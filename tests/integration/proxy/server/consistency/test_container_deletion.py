@@ -312,6 +312,31 @@ def test_a_container_that_nobody_goes_on_to_delete_is_opened_by_the_next_who_use
     assert "x-container-sysmeta-closed" not in first.get(CONTAINER).headers
 
 
+def abandoned_deletion(proxy, monkeypatch):
+    """The proxy fails after its DELETE, and before the confirmation."""
+    with monkeypatch.context() as patch:
+        patch.setattr(container_deletion.ContainerDeletions, "_confirm", lambda *_: False)
+        assert proxy.delete(CONTAINER).status == 503
+
+
+def test_a_container_that_a_late_object_revives_has_its_settings(machines, monkeypatch):
+    monkeypatch.setattr(info_cache, "_UNDECIDED_S", 0.1)
+    monkeypatch.setattr(info_cache, "ABANDONED_S", 0.0)
+    first, second = machines
+    abandoned_deletion(first, monkeypatch)
+    send_row(second)
+    revived = second.get(CONTAINER)
+    assert (revived.status, revived.headers.get(COLOUR)) == (200, "blue")
+    assert second.put(f"{CONTAINER}/p", body=b"a").status == 201
+
+
+def test_a_new_container_inherits_nothing_from_an_unconfirmed_deletion(machines, monkeypatch):
+    first, second = machines
+    abandoned_deletion(first, monkeypatch)
+    assert (second.head(CONTAINER).status, second.put(CONTAINER).status) == (404, 201)
+    assert COLOUR not in second.head(CONTAINER).headers
+
+
 def test_a_container_that_others_left_deleted_with_an_object_in_it_is_put_again(machines, monkeypatch):
     """As it is found where consistency was not strong before."""
     monkeypatch.setattr(info_cache, "_UNDECIDED_S", 0.1)
