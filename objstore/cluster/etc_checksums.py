@@ -2,7 +2,7 @@
 
 An edit changes a file's modification time, and a failing disk does not. A file is therefore damaged if it has its
 recorded time but another content, or if reading it fails with an I/O error. So is a missing file that a cluster cannot
-do without. DIR/etc/.generation.files has the record:
+do without, or that records a restriction. DIR/etc/.generation.files has the record:
 
     <SHA-256 of the rest>\\n
     {"folder": <inode of DIR/etc>, "files": {"<path>": [<SHA-256>, <modification time in ns>, <inode>, <mode>]}}
@@ -27,7 +27,10 @@ RECORD_FILE = ".generation.files"
 MISSING = "is missing"
 _CHANGED = "is damaged (its content has changed, but not its modification time)"
 _UNREADABLE = "is damaged (it cannot be read)"
-_ESSENTIAL = frozenset({"swift.conf", "recovery.key", "kms.key", "cluster.key"})
+_ESSENTIAL = frozenset({
+    "swift.conf", "recovery.key", "kms.key", "cluster.key",
+    "cluster.json", "config.json", "declared.json", "options.json", "users.json",
+})  # fmt: skip
 _PAIRED = {".builder": ".ring.gz", ".ring.gz": ".builder"}
 """A ring and its builder are only removed together."""
 

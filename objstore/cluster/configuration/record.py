@@ -37,10 +37,12 @@ class ConfigRecord:
 
 
 def read_record(directory: ClusterDirectory) -> ConfigRecord:
-    """Returns an empty record if there is no file. Raises BadFields or OSError."""
+    """Returns an empty record if the file is missing or empty. Raises BadFields or OSError."""
     path = directory.etc / FILE_NAME
+    if not (content := Fs().content(str(path))):
+        return ConfigRecord()
     try:
-        fields = Fields.parse(path.read_bytes(), str(path))
+        fields = Fields.parse(content, str(path))
         return ConfigRecord(
             ClusterConfig.parse(fields.object("config")),
             _texts(fields.object("seen")),
@@ -49,10 +51,8 @@ def read_record(directory: ClusterDirectory) -> ConfigRecord:
             fields.truth("has_published"),
             fields.truth("needs_reload"),
         )
-    except FileNotFoundError:
-        return ConfigRecord()
     except BadFields as error:
-        raise BadFields(f"{error}; remove {path}, and the node fetches the configuration again") from None
+        raise BadFields(f"{error}; empty {path}, and the node fetches the configuration again") from None
 
 
 def write_record(directory: ClusterDirectory, record: ConfigRecord) -> None:

@@ -59,6 +59,15 @@ def test_a_start_restores_a_file_that_the_status_has_reported(site, harm, name):
     assert len(list(site.directory.root.glob(f"etc.damaged-*/{name}"))) == (harm is damage)
 
 
+@pytest.mark.parametrize("name", ["options.json", "declared.json", "users.json", "config.json"])
+def test_a_start_restores_a_missing_record_of_restrictions(site, name):
+    (path := site.directory.etc / name).write_text("{}")
+    site.keep()
+    path.unlink()
+    assert reported(site) == [f"{path} is missing"]
+    assert "restored from the drives" in site.start(environ=site.key) and path.read_text() == "{}"
+
+
 def test_a_running_node_restores_a_damaged_file_and_copies_the_edit_of_another(site):
     path, before = site.directory.etc / "proxy-server.conf", files_in(site.directory.etc)
     damage(path, without_users)

@@ -148,16 +148,14 @@ def _set_targets(declaration: Declaration, directory: ClusterDirectory, account:
 def _read(directory: ClusterDirectory) -> dict[str, Any]:
     path = directory.etc / DECLARED_FILE
     try:
-        found = json.loads(path.read_bytes())
+        found = json.loads(Fs().content(str(path)) or '{"settings": {}, "targets": []}')
         settings, targets = dict(found["settings"]), list(found["targets"])
         # Release 0.6 has not recorded the audit targets separately.
         audit = [name for name in targets if name.startswith(AUDIT_PREFIX) and _AUDIT_SETTING in settings]
         lists = {"audit": list(found.get("audit", audit)), "needed": list(found.get("needed", ()))}
         return {"settings": settings, "targets": targets, **lists}
-    except FileNotFoundError:
-        return {"settings": {}, "targets": [], "audit": [], "needed": []}
     except ValueError, TypeError, KeyError, AttributeError:
-        raise CommandError(f"{path}: is damaged; remove it, and the settings that it recorded stay in effect") from None
+        raise CommandError(f"{path}: is damaged; empty it, and the settings that it recorded stay in effect") from None
 
 
 def _write(directory: ClusterDirectory, record: Mapping[str, Any]) -> None:

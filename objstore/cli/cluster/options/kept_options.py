@@ -42,7 +42,7 @@ def apply(directory: ClusterDirectory, arguments: argparse.Namespace, say: Calla
             with unless_full():
                 Fs().replace_file(str(path), json.dumps(kept).encode() + b"\n")
     except ValueError, TypeError:
-        raise CommandError(f"{path}: is damaged; remove it, and set the variables that it recorded") from None
+        raise CommandError(f"{path}: is damaged; empty it, and set the variables that it recorded") from None
     except OSError as error:
         raise CommandError(f"{path}: {error.strerror}") from None
     for name in sorted(names & kept.keys() - stated.keys()):
