@@ -12,7 +12,7 @@ from objstore.core.snapshots import CATALOG, catalog_of
 ADMITTED = "x-object-sysmeta-objstore-admitted"
 """The `admission` that an object's container had when it admitted the object's PUT. A DELETE states it too."""
 SHARDED_STATES = ("sharding", "sharded")
-_BOOKKEEPING = frozenset({"objstore-creator", "objstore-marks-segments", "objstore-posted"})
+_BOOKKEEPING = frozenset({"objstore-creator", "objstore-manifests", "objstore-marks-segments", "objstore-posted"})
 """The system metadata that a bucket has without using any feature."""
 
 

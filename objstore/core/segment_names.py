@@ -15,10 +15,13 @@ import re
 SUFFIX = "_segments"
 HAS_FOREIGN_SEGMENTS = "objstore-foreign-segments"
 """The system metadata of a bucket that has had a manifest whose segments are not named after its key."""
-PROTECTING_UNTIL = "objstore-protecting-until"
-"""The system metadata of a bucket that is about to get a trash or snapshots: the Unix time when that is given up."""
+HAS_MANIFESTS = "objstore-manifests"
+"""The system metadata of a bucket that has had a manifest of the Swift API."""
+PROTECTING = "objstore-protecting-"
+"""Begins the name of the system metadata of a request that is about to give a bucket a trash or snapshots. The value is
+the Unix time when that is given up."""
 MARKS_SEGMENTS = "objstore-marks-segments"
-"""The system metadata of a bucket that release 0.7 or later has created, so that no such manifest lacks that mark."""
+"""The system metadata of a bucket that release 0.7 or later has created, so that it lacks no mark of a manifest."""
 _NAME_CHARACTERS = 256
 _conventional = re.compile(
     r"(.+?)/(?:objstore/[^/]+|(?:slo/[0-9.]+|[0-9]+\.[0-9]+)/[0-9]+/[0-9]+)/[0-9]{8}", re.DOTALL

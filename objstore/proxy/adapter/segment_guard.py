@@ -11,9 +11,9 @@ here. If none needs the segment, a client to whom any key is denied can read it 
 
 import hashlib
 import math
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 
 from objstore.core.encryption import ENCRYPTION_KEY
@@ -22,14 +22,15 @@ from objstore.core.info import ContainerInfo
 from objstore.core.lifecycle.trash import TRASH_SYSMETA, stored_trash
 from objstore.core.names import ClientPath
 from objstore.core.reference_limits import Scope
-from objstore.core.segment_names import PROTECTING_UNTIL, bucket_of, stated_key
+from objstore.core.segment_names import PROTECTING, bucket_of, stated_key
 from objstore.core.snapshots import catalog_of
+from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import child_environ
 from objstore.proxy.adapter.bound import BoundStore
-from objstore.proxy.adapter.errors import OperationRefused, StoreUnavailable
+from objstore.proxy.adapter.errors import OperationRefused, StoreUnavailable, unavailable
 from objstore.proxy.adapter.permissions import require
 from objstore.proxy.adapter.request import ObjectRequest
 from objstore.proxy.adapter.segment_users import SearchIncomplete, SegmentUse, SegmentUsers
@@ -42,13 +43,14 @@ from objstore.runtime.clock import SystemClock
 
 DELETED_WITH = "objstore.deleted_with"
 """The environ key of the bucket and the key of the manifest with which a segment is deleted, as its last version."""
-ON_OTHER_CONTENT = "objstore.on_other_content"
-"""The environ key of the response that replaces a 422, because the guard has added the PUT's ETag."""
+Review = Callable[[int], Response | None]
+"""Takes the status of a guarded request, and returns the response that replaces its own, if any."""
 BEING_PROTECTED = "The bucket is getting a trash or snapshots, which could not keep this."
 _REFERENCES = ("HTTP_X_OBJECT_MANIFEST", "HTTP_X_SYMLINK_TARGET", "HTTP_X_STATIC_LARGE_OBJECT")
 _UPLOADER = "x-object-sysmeta-objstore-uploader"
 """A digest of the names of the client that has stored a segment whose name does not state its key."""
 _JOINED_MAX = 10_000
+_UNREADABLE = "The settings of this segment's bucket could not be read."
 _UNSEARCHABLE = "The bucket is too large to search for the objects that need this segment."
 _UNATTRIBUTED = "No object needs this segment, so it may be that of a key which a policy denies to you."
 _NONCURRENT = "A policy denies you the earlier version that one of these segments belongs to."
@@ -69,26 +71,26 @@ def is_protected(info: ContainerInfo) -> bool:
 
 def is_being_protected(info: ContainerInfo) -> bool:
     """Returns whether protection_check.py has announced a trash or snapshots."""
-    until = info.sysmeta.get(PROTECTING_UNTIL, "")
-    return until.isdecimal() and SystemClock().now().seconds < int(until)
+    ends = (until for name, until in info.sysmeta.items() if name.startswith(PROTECTING) and until.isdecimal())
+    return any(SystemClock().now().seconds < int(until) for until in ends)
 
 
-def check(store: BoundStore, users: SegmentUsers, request: ObjectRequest) -> None:
+def check(store: BoundStore, users: SegmentUsers, request: ObjectRequest) -> Review | None:
     """Checks a request for an object of a container with segments. Raises OperationRefused."""
     is_read, is_stated = request.method in ("GET", "HEAD"), stated_key(request.path.obj or "") is not None
     if request.is_from_paired_site or (is_read and is_stated):
-        return
+        return None
     if request.method == "GET" and request.environ.get(keys.SOURCE) == "SLO":
-        return  # The reader of a static manifest was authorized for that, and its writer for this segment.
+        return None  # The reader of a static manifest was authorized for that, and its writer for this segment.
     with _searching(store, users, request) as segments:
         if segments is None:
-            return
+            return None
         if not is_stated:
             segments.check_denies()
-        if not is_read:
-            segments.check_change()
+        review = None if is_read else segments.check_change()
     if request.method == "PUT" and not is_stated:
         request.environ[environ_key(_UPLOADER)] = _caller(request)
+    return review
 
 
 def check_reference(store: BoundStore, users: SegmentUsers, request: ObjectRequest, scopes: Sequence[Scope]) -> None:
@@ -109,7 +111,7 @@ def _searching(store: BoundStore, users: SegmentUsers, request: ObjectRequest) -
     bucket = request.path._replace(container=name, obj=None)
     info = None if name is None else store.info(bucket)
     if info is not None and is_unavailable(info):
-        raise StoreUnavailable("The settings of this segment's bucket could not be read.")
+        raise StoreUnavailable(_UNREADABLE)
     try:
         yield _Segments(store, users, request, bucket, info) if info is not None and info.exists else None
     except SearchIncomplete:
@@ -156,25 +158,31 @@ class _Segments:
             if stated_key(name) is None and (state := self.store.head(container._replace(obj=name))).is_there:
                 self._require_uploader(state.headers)
 
-    def check_change(self) -> None:
+    def check_change(self) -> Review | None:
+        if not self.request.sets_expiry or self.request.method == "DELETE":
+            return self._check_users()
+        self._check_expiry()
+        self._check_users()
+        self.request.before_commit(lambda: self._with_current_info()._check_expiry())
+        return self._review_expiry
+
+    def _check_users(self) -> Review | None:
         request, environ, keeper = self.request, self.request.environ, self._keeper()
         changes_kind = request.sets_expiry or any(environ.get(key) for key in _REFERENCES)
-        if request.sets_expiry and request.method != "DELETE":
-            self._check_expiry()
         if not self.info.has_versions or (request.method == "POST" and not changes_kind):
-            return
+            return None
         if not (keeper or self._is_deletion_denied()):
-            return
+            return None
         subject, stored = f"{keeper or 'A policy'} of the bucket {self.bucket.container}", self._stored()
         if stored is None:
             if is_protected(self.info) and request.method == "PUT":
                 if self.users.would_join(self.store, self.bucket, self.info, self._name):
                     raise _refusal(f"{subject} keeps a dynamic large object that this segment would change.")
-            return
+            return None
         leaving = environ.get(DELETED_WITH)
         uses = self.users.uses(self.store, self.bucket, self.info, [self._name], is_removal=True)
         if all(leaving == (self.bucket.container, use.key) for use in uses):
-            return
+            return None
         is_plain = not (changes_kind or request.is_s3 or request.version_id or ENCRYPTION_KEY in environ)
         etag = stored.get("etag", "").strip('"')
         if request.method != "PUT" or not is_plain:
@@ -184,9 +192,22 @@ class _Segments:
             f"{subject} keeps this segment while a version needs it, so it cannot be replaced with other content."
         )
         if "HTTP_ETAG" not in environ:
-            environ["HTTP_ETAG"], environ[ON_OTHER_CONTENT] = etag, changed.response
-        elif environ["HTTP_ETAG"].strip('"') != etag:
+            environ["HTTP_ETAG"] = etag
+            return lambda status: changed.response if status == HTTPStatus.UNPROCESSABLE_ENTITY else None
+        if environ["HTTP_ETAG"].strip('"') != etag:
             raise changed
+        return None
+
+    def _with_current_info(self) -> _Segments:
+        if is_unavailable(info := self.store.info(self.bucket)):
+            raise StoreUnavailable(_UNREADABLE)
+        return replace(self, info=info)
+
+    def _review_expiry(self, status: int) -> Response | None:
+        """The search of a protection that was announced meanwhile may have missed the expiry."""
+        info = self.store.info(self.bucket)
+        is_missed = is_success(status) and (is_unavailable(info) or is_protected(info) or is_being_protected(info))
+        return unavailable(f"{BEING_PROTECTED} The expiry may be stored; remove it.") if is_missed else None
 
     def _check_expiry(self) -> None:
         if not (is_protected(self.info) or is_being_protected(self.info)):

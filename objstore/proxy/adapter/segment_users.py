@@ -1,7 +1,7 @@
 """Finds the keys of a bucket that need a segment, through the manifest of their object or of one of their versions."""
 
 import json
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing
 from functools import partial
 from itertools import islice
@@ -30,7 +30,7 @@ from objstore.proxy.authz.request_parser import visible_container
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 ROWS_MAX, MANIFESTS_MAX, EMPTY_MAX = 100_000, 1000, 10_000
-"""The limits of a search of the whole bucket."""
+"""The limits of a search of the whole bucket for the users of a segment."""
 _CACHED_MAX, _CACHED_PREFIXES_MAX = 128, 2 * EMPTY_MAX
 _MANIFEST_BYTES_MAX = 64 << 20
 _NESTING_MAX = 10
@@ -109,9 +109,18 @@ class SegmentUsers:
         if may_be_foreign or not all(map(stated_key, names)):
             yield from self._uses_among(store, _references(_stored(store, bucket, info, "")), names)
 
-    def large_objects(self, store: BoundStore, bucket: ClientPath, info: ContainerInfo) -> Iterator[FoundManifest]:
-        """Yields those of all keys. Raises SearchIncomplete too."""
-        for each in self._with_prefixes(store, _references(_stored(store, bucket, info, ""))):
+    def large_objects(
+        self, store: BoundStore, bucket: ClientPath, info: ContainerInfo, on_progress: Callable[[], None]
+    ) -> Iterator[FoundManifest]:
+        """Yields those of all keys, however large the bucket is. It calls on_progress() for each row."""
+
+        def candidates() -> Iterator[_Stored]:
+            for each in _stored(store, bucket, info, ""):
+                on_progress()
+                if each.is_manifest or each.looks_dynamic:
+                    yield each
+
+        for each in self._with_prefixes(store, candidates()):
             if each.is_manifest:
                 yield FoundManifest(each.key, self._segments(store, each), "")
             elif prefix := self._prefix(store, each):

@@ -86,9 +86,9 @@ class ObjectService:
         self._records = RememberedRecords()
         self._segment_users = SegmentUsers()
 
-    def guard_segment(self, request: ObjectRequest) -> None:
+    def guard_segment(self, request: ObjectRequest) -> segment_guard.Review | None:
         """Precedes every operation on an object of BUCKET_segments. Raises OperationRefused."""
-        segment_guard.check(BoundStore.of(self.store, request), self._segment_users, request)
+        return segment_guard.check(BoundStore.of(self.store, request), self._segment_users, request)
 
     def guard_reference(self, request: ObjectRequest, scopes: Sequence[Scope]) -> SubResponse:
         """Checks a client that stores a reference to these objects of a BUCKET_segments. Raises OperationRefused."""
@@ -326,7 +326,9 @@ def responding(operation: Operation, store: ObjectStore, request: ObjectRequest)
     except SnapshotRefused as error:
         return request.respond(snapshot_refusal(error))
     except BadRequest as error:
-        return request.respond(page(HTTPStatus.BAD_REQUEST, error.reason))
+        refusal = page(HTTPStatus.BAD_REQUEST, error.reason)
+        refusal.error = error  # S3 clients get its message too.
+        return request.respond(refusal)
     except OperationRefused as refused:
         return request.respond(refused.response)
 

@@ -58,7 +58,7 @@ from objstore.proxy.authz.operation import KeyCoverage
 from objstore.proxy.authz.request_parser import VERSION_PARAMETER, operation_of, requested_version
 from objstore.proxy.middleware.objects.dlo import requested_prefix
 from objstore.proxy.middleware.objects.reference_authors import author_record
-from objstore.proxy.middleware.objects.segment_placement import first_misplaced, mark_foreign, placement_refusal
+from objstore.proxy.middleware.objects.segment_placement import first_misplaced, mark_bucket, placement_refusal
 from objstore.proxy.middleware.objects.segments.source import account_of
 from objstore.proxy.middleware.objects.slo.headers import is_manifest
 from objstore.proxy.middleware.objects.slo.manifest import BrokenManifest, SloManifest
@@ -101,6 +101,7 @@ class ReferenceWriter:
         self._denials: dict[tuple[str, Scope], Response | None] = {}
         self._is_owner: dict[str, bool] = {}
         self._turns = TimeSlice()
+        self._expiring: set[Scope] = set()
         self._misplaced: Scope | None = None
 
     def authorize(self) -> None:
@@ -177,6 +178,8 @@ class ReferenceWriter:
         """Sends a HEAD as the writer, and notes the further objects that a read would need."""
         response = self._send("HEAD", scope, version)
         response.discard()
+        if "x-delete-at" in response.headers:
+            self._expiring.add(scope)
         if response.is_success and is_manifest(response.header_list) and not self._is_owner.get(scope.account):
             self._search_manifest(scope, 1, version)
         return response
@@ -234,13 +237,14 @@ class ReferenceWriter:
     def _check_placement(self, segments: Sequence[Scope]) -> None:
         infos: InfoService = self._environ[keys.INFO]
         info = infos.container(self._environ, self._account, self._path.container or "")
-        misplaced = first_misplaced(self._path, segments)
+        misplaced = first_misplaced(self._path, segments) or next(filter(self._expiring.__contains__, segments), None)
         if misplaced is not None and not (self._is_synced or self._environ.get(SITE_PEER) or self._repeats_manifest()):
             self._misplaced = misplaced
             others: BeforeCommit = self._environ.get(keys.BEFORE_COMMIT, lambda: None)
             self._environ[keys.BEFORE_COMMIT] = lambda: others() or self._placement_refusal()
-        refused = self._placement_refusal() or mark_foreign(self._app, self._environ, self._path, info, segments)
-        if refused is not None:
+        # A protection that has not seen the marks was announced before them, so the second check notices it.
+        mark = partial(mark_bucket, self._app, self._environ, self._path, info, segments)
+        if (refused := self._placement_refusal() or mark() or self._placement_refusal()) is not None:
             raise ReferenceRefused(refused)
 
     def _placement_refusal(self) -> Response | None:

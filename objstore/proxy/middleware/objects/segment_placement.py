@@ -3,6 +3,7 @@
 That guard covers only BUCKET_segments, and finds a manifest by the names of its segments. A bucket with a trash or
 snapshots therefore refuses segments elsewhere, and a dynamic manifest whose prefix does not begin with its key. Any
 other manifest whose segments are not named after it marks its bucket, which the guard must then search completely.
+A bucket that has had no manifest at all needs no search before its first protection.
 """
 
 from collections.abc import Sequence
@@ -10,7 +11,7 @@ from collections.abc import Sequence
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, is_reserved, quoted, wsgi_of
 from objstore.core.reference_limits import Scope
-from objstore.core.segment_names import HAS_FOREIGN_SEGMENTS, SUFFIX, is_named_after
+from objstore.core.segment_names import HAS_FOREIGN_SEGMENTS, HAS_MANIFESTS, MARKS_SEGMENTS, SUFFIX, is_named_after
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
@@ -40,18 +41,24 @@ def placement_refusal(environ: Environ, path: ClientPath, misplaced: Scope) -> R
     place = quoted(f"{path.container}{SUFFIX}" + (f"/{path.obj}/" if misplaced.is_prefix else ""))
     name = quoted(f"{misplaced.container}/{misplaced.name}")
     why = f"The trash and the snapshots of this bucket cannot keep {name}."
-    return page(HTTPStatus.CONFLICT, f"{why} Store the segments in {place}, or use a multipart upload.")
+    return page(
+        HTTPStatus.CONFLICT, f"{why} Store the segments in {place} without an expiry, or use a multipart upload."
+    )
 
 
-def mark_foreign(
+def mark_bucket(
     app: WSGIApp, environ: Environ, path: ClientPath, info: ContainerInfo, segments: Sequence[Scope]
 ) -> Response | None:
-    """Marks the bucket if the manifest needs that. Returns an error response if that fails."""
-    is_needed = any(_is_beside(path, scope) and _is_foreign(path, scope) for scope in segments)
-    if not is_needed or not info.exists or info.sysmeta.get(HAS_FOREIGN_SEGMENTS):
+    """Gives the bucket the marks that a manifest needs. Returns an error response if that fails."""
+    wanted = {
+        HAS_MANIFESTS: MARKS_SEGMENTS in info.sysmeta and not all(is_reserved(each.container) for each in segments),
+        HAS_FOREIGN_SEGMENTS: any(_is_beside(path, scope) and _is_foreign(path, scope) for scope in segments),
+    }
+    missing = [name for name, is_needed in wanted.items() if is_needed and not info.sysmeta.get(name)]
+    if not (missing and info.exists):
         return None
     bucket = wsgi_of(f"/{path.version}/{path.account}/{path.container}")
-    post = internal_environ(environ, "POST", bucket, **{f"x-container-sysmeta-{HAS_FOREIGN_SEGMENTS}": "true"})
+    post = internal_environ(environ, "POST", bucket, **{f"x-container-sysmeta-{name}": "true" for name in missing})
     post.pop(keys.S3_REQUEST, None)
     response = call(app, post)
     response.discard()

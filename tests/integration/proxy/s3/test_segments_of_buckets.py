@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from objstore.proxy.adapter import segment_users
+from objstore.proxy.adapter import protection_check, segment_users
 from objstore.proxy.adapter.bound import BoundStore
 from tests.integration.proxy.s3.test_minio_extensions import arn, user
 from tests.integration.proxy.s3.test_snapshots import Bucket
@@ -24,6 +24,11 @@ NAMES = [OURS, *(pytest.param(each, marks=LONG) for each in (SWIFTS, NUMBERED, A
 @pytest.fixture(scope="module")
 def site(nodes):
     return Site(nodes.proxy())
+
+
+@pytest.fixture(autouse=True)
+def without_pause(monkeypatch):
+    monkeypatch.setattr(protection_check, "_WRITE_S", 0.0)
 
 
 class Films(Bucket):
@@ -158,7 +163,7 @@ def with_trash(films):
 
 def unsearched():
     """A bucket gets its protection whatever its large objects are."""
-    return patch.object(segment_users, "ROWS_MAX", 0)
+    return patch.object(protection_check, "_problem", lambda *_: "")
 
 
 def with_snapshot(films):

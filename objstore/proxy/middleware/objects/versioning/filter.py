@@ -24,7 +24,6 @@ from objstore.http.wsgi.subrequest import call
 from objstore.proxy.adapter.errors import OperationRefused
 from objstore.proxy.adapter.request import ObjectRequest
 from objstore.proxy.adapter.request_events import has_long_body
-from objstore.proxy.adapter.segment_guard import ON_OTHER_CONTENT
 from objstore.proxy.adapter.unversioned_writes import note_versioning
 from objstore.proxy.authz.request_parser import keep_operation
 from objstore.proxy.middleware.objects.versioning.containers import ContainerVersions, has_versioning_headers
@@ -77,14 +76,14 @@ class VersionedWrites:
             note_versioning(environ, info)
         if path.obj is not None and path.container.endswith(SEGMENTS_SUFFIX):
             try:
-                self._objects.guard_segment(ObjectRequest.of(environ, path, info))
+                review = self._objects.guard_segment(ObjectRequest.of(environ, path, info))
             except OperationRefused as refused:
                 return refused.response(environ, start_response)
-            if (on_mismatch := environ.pop(ON_OTHER_CONTENT, None)) is not None:
+            if review is not None:
                 response = call(partial(self._object, path, info, operation, requested), environ)
-                if response.status == HTTPStatus.UNPROCESSABLE_ENTITY:
+                if (refusal := review(response.status)) is not None:
                     response.discard()
-                    response = call(on_mismatch, environ)
+                    response = call(refusal, environ)
                 start_response(response.status_line, response.header_list)
                 return response.body
         return self._object(path, info, operation, requested, environ, start_response)
