@@ -121,8 +121,9 @@ def packed(place, fs):
     maintain(engine)
 
 
+OF_THE_LOG = ("batch", "commit of large over small", "commit of small over large")
 OPERATIONS = {
-    **{f"files: {name}": each for name, each in operations(files_at, in_files).items() if " over " not in name},
+    **{f"files: {name}": each for name, each in operations(files_at, in_files).items() if name not in OF_THE_LOG},
     **{f"packed: {name}": each for name, each in operations(engine_at, in_either_form).items()},
     "compaction": Operation(lambda place, fs: maintain(later_engine_at(place, fs)), in_either_form, churned),
     "packing": Operation(packed, in_either_form, holding(files_at, b"old", b"new")),

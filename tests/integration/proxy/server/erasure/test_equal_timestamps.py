@@ -5,6 +5,7 @@ from hashlib import md5
 
 import pytest
 
+from objstore.core.imported_ids import GIVEN_ID
 from objstore.core.policy import ErasureScheme
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import plain
@@ -210,15 +211,22 @@ def test_a_refused_deletion_in_history_mode_does_not_remove_the_marker_of_anothe
 
 
 @pytest.mark.long  # The retry waits until the promises of the first attempt have expired.
-def test_the_retry_of_an_import_keeps_the_original_id(site, monkeypatch):
-    s3, original = S3Site(site.proxy), {ORIGINAL_TIME: "1700000000.00000"}
+def test_the_retry_of_an_import_keeps_the_original_time_and_id(site, monkeypatch):
+    """The own id of the failed attempt is withdrawn for good, so the version gets the next one."""
+    s3, original = S3Site(site.proxy), {ORIGINAL_TIME: "1700000000.00000", GIVEN_ID: "of-the-source"}
     bucket = s3.bucket()
     assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
     handle, stores = PutHandler.__call__, [1]
     with monkeypatch.context() as patch:
         patch.setattr(PutHandler, "__call__", lambda *call: handle(*call) if stores and stores.pop() else plain(503))
         assert s3("PUT", bucket, "key", headers=original, body=ONE).status == 503
-    assert s3("PUT", bucket, "key", headers=original, body=ONE).headers["x-amz-version-id"] == original[ORIGINAL_TIME]
+    assert s3("PUT", bucket, "key", headers=original, body=ONE).status == 200
+    listed = s3("GET", bucket, query={"versions": ""})
+    assert (listed.texts("VersionId"), listed.texts("LastModified")) == (
+        ["of-the-source"],
+        ["2023-11-14T22:13:20.000Z"],
+    )
+    assert s3("GET", bucket, "key", query={"versionId": "of-the-source"}).body == ONE
 
 
 @pytest.mark.long
