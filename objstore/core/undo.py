@@ -1,7 +1,6 @@
 """The names that the proxy and its clients share for reading and restoring earlier states. See doc/s3-undo.md."""
 
 import re
-from collections.abc import Mapping
 from datetime import datetime
 
 from objstore.core.errors import BadRequest
@@ -22,12 +21,6 @@ version that each key has lost, and with ALL every object of the wanted state.""
 TRASH, ALL = "trash", "all"
 SNAPSHOT = "snapshot"
 """The parameter of such a listing that names a snapshot as the wanted state."""
-INCOMPLETE = "x-objstore-incomplete"
-"""The response header of such a listing whose time may have had versions that have expired since. It then lists no
-deletions, because a key that has lost its version cannot be distinguished from a new one."""
-EXPIRED_UNTIL = "objstore-expired-until"
-"""A bucket's system metadata: lifecycle rules and the trash have removed no version that was current at or after this
-time, in Unix seconds."""
 RESTORE = "restore"
 """The parameter of a PUT with version-id that adds the version again as a new one."""
 MADE_PRIVATE = "x-objstore-made-private"
@@ -41,10 +34,6 @@ RESTORED_PARAMETER = "restored"
 BODY_OF_PARAMETER = "body_of"
 """In the same column: the id of the version whose body it shares (proxy/adapter/shared_bodies.py)."""
 _is_seconds = re.compile(r"[0-9]{1,10}(\.[0-9]{1,9})?").fullmatch
-
-
-def expired_until_s(sysmeta: Mapping[str, str]) -> float:
-    return float(sysmeta.get(EXPIRED_UNTIL) or "0")
 
 
 def parse_at(text: str, now: Timestamp) -> Timestamp:

@@ -104,12 +104,12 @@ def test_a_bucket_that_admits_anonymous_clients_of_one_network_is_not_just_priva
     owner.sees("Private, except for clients that meet a condition of the policy")
 
 
-def test_a_state_from_before_the_trash_deletes_nothing(owner, ask, s3, bucket):
+def test_a_state_from_before_the_period_of_the_trash_is_refused(owner, ask, s3, bucket):
     ask("POST", f"/{bucket}", headers=TRASH)
     s3.put(f"/{bucket}/o", b"x")
     chooses_time(owner, bucket, int(time.time()) - 8 * 86400)
-    owner.sees("that state may be incomplete, and nothing is deleted")
-    owner.sees("There is nothing to restore.")
+    owner.sees("Versions of that time may have expired.")
+    assert s3.get(f"/{bucket}/o").body == b"x"
 
 
 def test_a_restore_goes_on_after_a_failure_and_names_the_objects_without_segments(owner, ask, s3, bucket):

@@ -62,12 +62,12 @@ def test_an_earlier_state_is_read_restored_and_the_restore_is_undone(damaged):
 
 
 @pytest.mark.long
-def test_a_restore_to_before_the_period_of_the_trash_deletes_nothing(damaged):
+def test_a_restore_to_before_the_period_of_the_trash_is_refused(damaged):
     listed = damaged.send("GET", f"/{damaged.name}?versions&prefix=a")[1].decode()
     expired = re.findall("<VersionId>(.*?)<", listed)[-1]  # The trash would remove it after a week.
     assert damaged.send("DELETE", f"/{damaged.name}/a?versionId={expired}")[0] == 204
     code, _, problem = damaged.commands("restore", damaged.name, "--to", "8d ago", "-y")
-    assert (code, "nothing is deleted" in problem, damaged.state()) == (0, True, DAMAGED)
+    assert (code, "may have expired" in problem, damaged.state()) == (1, True, DAMAGED)
 
 
 @pytest.mark.long

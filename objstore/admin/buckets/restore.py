@@ -18,7 +18,7 @@ from objstore.client.transfer.merge_join import merge_join
 from objstore.client.transfer.object_info import fetch_segments, head_object
 from objstore.client.transfer.server_copy import ServerCopier, is_multipart_object
 from objstore.client.transfer.workers import JobResult, JobStatus
-from objstore.core.undo import ALL, CHANGES, IF_LATEST, INCOMPLETE, MADE_PRIVATE, NOW, RESTORE, SHOWN_AT, SNAPSHOT
+from objstore.core.undo import ALL, CHANGES, IF_LATEST, MADE_PRIVATE, NOW, RESTORE, SHOWN_AT, SNAPSHOT
 from objstore.http.status import HTTPStatus
 
 DELETE, REVERT, UNDELETE, COPY, OVERWRITE = "delete", "revert", "undelete", "copy", "overwrite"
@@ -51,12 +51,6 @@ def cluster_time(account: Account, where: RemoteLocation) -> str:
     """Returns the time of the proxy, in Unix seconds."""
     _, headers = next(Account(account.session, NOW).pages(f"/{where.container}", {"prefix": where.name, "limit": "0"}))
     return headers[SHOWN_AT]
-
-
-def is_complete(account: Account, where: RemoteLocation, at: str) -> bool:
-    """Returns False if versions of this time may have expired. The plan then has no deletions."""
-    query = {CHANGES: "", "prefix": where.name, "limit": "0"}
-    return INCOMPLETE not in next(Account(account.session, at).pages(f"/{where.container}", query))[1]
 
 
 def has_snapshot(account: Account, where: RemoteLocation, name: str) -> bool:

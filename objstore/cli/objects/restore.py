@@ -77,8 +77,4 @@ def _wanted_state(account: Account, arguments: argparse.Namespace, terminal: Ter
         hint = "; the bucket has no such snapshot either" if is_snapshot_name(text) else ""
         raise CommandError(f"--to {error}{hint}", code=USAGE) from None
     terminal.stderr.write(f"as of {described(at, time.time())}, which is --to {at.normal}\n")
-    if not restore.is_complete(account, where, at.normal):
-        terminal.report_problem(
-            "versions of that time may have expired, so that state may be incomplete, and nothing is deleted"
-        )
     return {"at": at.normal}

@@ -23,7 +23,6 @@ READ_BY_PAGES = (
     "x-versions-trash-days",
     "x-objstore-at",
     "x-objstore-next-marker",
-    "x-objstore-incomplete",
     "x-objstore-made-private",
     "x-versions-location",
     "x-history-location",

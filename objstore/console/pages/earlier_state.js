@@ -80,14 +80,12 @@ export function earlierState(account, container, folder, { filter, addressOf, ch
  * @param {string} at in Unix seconds
  * @param {() => void} restored
  */
-async function restoreState(account, container, folder, at, restored) {
-    const { isComplete } = await nextRows(account, container, { at, changes: "", prefix: folder, limit: "0" }, "");
-    const warning = isComplete ? null : element("p", { class: "doubtful" }, "Versions of that time may have expired, so that state may be incomplete, and nothing is deleted.");
+function restoreState(account, container, folder, at, restored) {
     const command = (/** @type {string} */ time) => objstore(account, "restore", `s3://${container}/${folder}`, "--to", time);
     const shown = (/** @type {string} */ time) => dateText(new Date(Number(time) * 1000).toISOString(), { hasSeconds: true });
     openRestore(account, container, folder, {
         title: "Restore this state?",
-        subject: element("div", {}, element("p", {}, nameOf(`${container}/${folder}`, "whole"), ` as of ${shown(at)}`), warning),
+        subject: element("p", {}, nameOf(`${container}/${folder}`, "whole"), ` as of ${shown(at)}`),
         note: "The current objects are kept as versions. An object also counts as new if a user has permanently deleted its version of that time.",
         command: command(at),
         plan: stepsTo(account, container, { at, prefix: folder }),

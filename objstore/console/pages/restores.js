@@ -22,7 +22,6 @@ export const isMadePrivate = (response) => response.headers.has("x-objstore-made
 
 /**
  * Returns the next rows of a listing with a time, which are empty only at its end, and the time as the proxy has it.
- * `isComplete` is false for a listing of changes if versions of that time may have expired.
  *
  * @param {Account} account
  * @param {string} container
@@ -38,7 +37,7 @@ export async function nextRows(account, container, query, marker) {
         }
         marker = decodeURIComponent(response.headers.get("x-objstore-next-marker") ?? "");
         if (rows.length > 0 || !marker) {
-            return { rows, at, isComplete: !response.headers.has("x-objstore-incomplete") };
+            return { rows, at };
         }
     }
 }

@@ -51,6 +51,13 @@ class Trash:
     def rule(self) -> LifecycleRule:
         return LifecycleRule(_RULE_ID, removes_markers=True, noncurrent_days=self.days)
 
+    def is_own(self, rule: LifecycleRule) -> bool:
+        return rule == self.rule
+
+    def yields_to(self, rules: Iterable[LifecycleRule]) -> bool:
+        """Returns whether one of a key's rules keeps its versions longer."""
+        return any(rule.kept_versions or (rule.noncurrent_days or 0) > self.days for rule in rules)
+
     def extended(self, rules: Iterable[LifecycleRule]) -> list[LifecycleRule]:
         """Returns the user's rules, so that none removes a version that is still in the trash."""
         return [
@@ -71,8 +78,7 @@ class Trash:
         is_versioning_enabled: bool,
     ) -> list[DueRemoval]:
         """Works like LifecyclePlanner.plan(), and adds the trash's removals."""
-        is_kept_longer = any(rule.kept_versions or (rule.noncurrent_days or 0) > self.days for rule in rules)
-        own = replace(self.rule, noncurrent_days=None) if is_kept_longer else self.rule
+        own = replace(self.rule, noncurrent_days=None) if self.yields_to(rules) else self.rule
         # While versioning is suspended, a write still makes a version noncurrent, and a DELETE leaves a marker.
         until_s = (
             math.inf if self.until_s is None or (self.owns_versioning and not is_versioning_enabled) else self.until_s

@@ -24,12 +24,12 @@ from objstore.client.site_role_check import SiteRoleCheck
 from objstore.core.bucket_replication.rules import BucketChange, ChangeKind, ReplicationRules
 from objstore.core.bucket_replication.status import FAILED, PENDING
 from objstore.core.encryption import uses_kms
+from objstore.core.lifecycle import gaps
 from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction
-from objstore.core.lifecycle.rules import DAY_S, LifecycleRule
+from objstore.core.lifecycle.rules import LifecycleRule
 from objstore.core.object_tags import stored_tags
 from objstore.core.replicas import FROM_PAIR, REPLICA
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
-from objstore.core.undo import EXPIRED_UNTIL, expired_until_s
 from objstore.core.version_names import (
     BACKDATE_MAX_S,
     EXPIRED_PARAMETER,
@@ -132,7 +132,7 @@ class LifecycleRemover:
             order, version_id = None, ""
         elif due.action is LifecycleAction.EXPIRE:
             order = Expiring(timestamp_in(verification.stored, CHANGED), self.backdate_s, self.clock, is_marked)
-        if due.action is LifecycleAction.REMOVE_VERSION and due.version is not None and not due.version.is_marker:
+        if due.action is LifecycleAction.REMOVE_VERSION and due.successor is not None:
             self._note_expiry(verification)
         facts = {
             keys.OBJECT_CALL: partial(ObjectService.expire, order=order),
@@ -151,17 +151,12 @@ class LifecycleRemover:
         return _failed(bucket, due.key, f"the DELETE got status {response.status}")
 
     def _note_expiry(self, verification: CandidateCheck) -> None:
-        """Raises the bucket's EXPIRED_UNTIL to the time at which a version became noncurrent. Raises RulesNotApplied.
-
-        It is raised as far as the rule reaches, so that the other removals of a pass need no further change.
-        """
+        """Records the gap that the removal of a version or a marker leaves. Raises RulesNotApplied."""
         bucket, due, now_s = verification.bucket, verification.due, self.clock.now().seconds
         assert due.successor is not None
-        lost_s = due.successor.written / TICKS_PER_SECOND
         sysmeta = verification.environ[keys.INFO].container(verification.environ, bucket.account, bucket.name).sysmeta
-        if lost_s > expired_until_s(sysmeta):
-            reach_s = now_s - min(rule.noncurrent_days or 0 for rule in due.rules) * DAY_S
-            headers = {f"x-container-sysmeta-{EXPIRED_UNTIL}": f"{max(lost_s, reach_s):.5f}"}
+        if items := gaps.record_of(sysmeta, due.rules, bucket.trash, due.successor.written / TICKS_PER_SECOND, now_s):
+            headers = {f"x-container-sysmeta-{name}": value for name, value in items.items()}
             response = self.listings.request("POST", bucket.path, headers=headers)
             response.discard()
             if not response.is_success:

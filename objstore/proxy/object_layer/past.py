@@ -4,12 +4,14 @@ Both need the permissions for versions, and obey the Denies of the same request 
 (proxy/authz/admission.py). The functions raise OperationRefused or BadRequest.
 """
 
+import math
 from collections.abc import Callable
 
 from objstore.core.errors import BadRequest
+from objstore.core.lifecycle.gaps import gap_at
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import AT, NEXT_MARKER, SHOWN_AT
+from objstore.core.undo import AT, NEXT_MARKER, NOW, SHOWN_AT
 from objstore.core.version_names import NULL
 from objstore.core.wire.consistency.times import timestamp_in
 from objstore.core.wire.object_read import WRITTEN
@@ -18,7 +20,7 @@ from objstore.http.wsgi.listing_rows import Row, is_json_listing
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.proxy.adapter.bound import BoundStore
-from objstore.proxy.adapter.errors import OperationRefused, contended
+from objstore.proxy.adapter.errors import OperationRefused, StoreUnavailable, contended
 from objstore.proxy.adapter.permissions import (
     admitted,
     history_denial,
@@ -31,6 +33,7 @@ from objstore.proxy.adapter.request import ObjectRequest
 from objstore.proxy.adapter.store import ObjectStore
 from objstore.proxy.adapter.subrequests import with_version
 from objstore.proxy.authz.admission import AccessRoute, Admission, VersionAccess, VersionEffect, VersionState, admit
+from objstore.proxy.authz.removal import is_unavailable
 from objstore.proxy.object_layer.entries.history import BucketHistory, HistoryEntry, KeyHistory, RowOfKey
 from objstore.proxy.object_layer.page_reads import PageReads
 
@@ -55,9 +58,17 @@ def get(read: Callable[[ObjectRequest], SubResponse], store: ObjectStore, reques
                 denied = page(HTTPStatus.FORBIDDEN)  # The right to list current objects does not reveal earlier ones.
             if denied is None and request.info.exists and not request.has_versions:
                 raise BadRequest(_NO_VERSIONS)
+            if denied is None:
+                _require_complete(store, request, at)
             raise OperationRefused(denied or page(HTTPStatus.NOT_FOUND))
         shown_id = NULL if request.is_s3 and version.is_null else version.id
         response = read(admitted(naming_version(request, version.id, shown_id), admission))
+        if response.status not in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
+            try:
+                _require_complete(store, request, at)
+            except BadRequest, OperationRefused:
+                response.close()
+                raise
         is_replaced = response.status == HTTPStatus.NOT_FOUND or _is_later(response, at)
         if version.id != NULL or not is_replaced:
             response.header_list.append((SHOWN_AT, at.normal))
@@ -74,6 +85,22 @@ def _admitted(request: ObjectRequest, history: KeyHistory, version: HistoryEntry
     admission = admit(VersionAccess(VersionEffect.READ, AccessRoute.HISTORY, stored=stored))
     require(history_denial(request, admission, has_current=bool(history.current_id)))
     return admission
+
+
+def _require_complete(store: ObjectStore, request: ObjectRequest, at: Timestamp, prefix: str = "") -> None:
+    """Refuses a time whose versions may have expired. It follows the read, since gaps are recorded first."""
+    if request.parameter(AT) == NOW:
+        return
+    info, key = BoundStore.of(store, request).info(request.path), request.path.obj
+    if is_unavailable(info):
+        raise StoreUnavailable("The bucket's settings could not be read.")
+    gap = gap_at(info.sysmeta, at.seconds, store.clock.now().seconds, key or prefix, is_prefix=key is None)
+    if gap is not None:
+        where = f" under {quoted(gap.prefix)}" if gap.prefix else ""
+        end = Timestamp.from_seconds(math.ceil(gap.until_s)).isoformat.partition(".")[0]
+        raise BadRequest(
+            f"Versions of that time may have expired{where}. Choose a time after {end}Z, a snapshot, or a version."
+        )
 
 
 def _is_later(response: SubResponse, at: Timestamp) -> bool:
@@ -116,6 +143,7 @@ def listing(
     reads = PageReads(BoundStore.of(store, own))
     history = BucketHistory(reads, request.path, at)
     rows, next_marker = history.page(selection, rows_of_keys(reads))
+    _require_complete(store, request, at, selection.prefix)
     response.header_list += [(SHOWN_AT, at.normal), *([(NEXT_MARKER, quoted(next_marker))] if next_marker else [])]
     return request.respond_with_rows(response, rows)
 

@@ -1,13 +1,10 @@
 """Lists what a restore would change: to a time, to a snapshot, or from the trash. See doc/formats/objects.md."""
 
 from collections.abc import Iterator
-from contextlib import suppress
 
-from objstore.core.lifecycle.rules import DAY_S, stored_lifecycle
-from objstore.core.lifecycle.trash import stored_trash
 from objstore.core.listing import POSITION, Selection
 from objstore.core.timestamp import Timestamp
-from objstore.core.undo import ALL, CHANGES, INCOMPLETE, NO_VERSION, SNAPSHOT, TRASH, expired_until_s
+from objstore.core.undo import ALL, CHANGES, NO_VERSION, SNAPSHOT, TRASH
 from objstore.core.version_names import NULL
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.subrequest import SubResponse
@@ -22,7 +19,6 @@ from objstore.proxy.object_layer.snapshots.reads import SnapshotReader
 def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
     """Executes the GET of a bucket with the parameters AT and CHANGES. Raises what past.listing() does."""
     at, query = past.time_of(store, request), request.query
-    is_complete = SNAPSHOT in query or query[CHANGES] == TRASH or at.seconds >= _complete_since_s(store, request)
 
     def rows_of_keys(reads: PageReads) -> RowOfKey:
         if query[CHANGES] == TRASH:
@@ -31,23 +27,9 @@ def list_changes(store: ObjectStore, request: ObjectRequest) -> SubResponse:
         if SNAPSHOT in query:
             reader = SnapshotReader(store, request, query[SNAPSHOT], reads)
             wanted = _matching(reader.keys(Selection(0, query.get("marker", ""), prefix=query.get("prefix", ""))))
-        return wanted if query[CHANGES] == ALL else lambda history: _change(history, wanted(history), is_complete)
+        return wanted if query[CHANGES] == ALL else lambda history: _change(history, wanted(history))
 
-    response = past.listing(store, request, at, rows_of_keys)
-    if response.is_success and not is_complete:
-        response.header_list.append((INCOMPLETE, "true"))
-    return response
-
-
-def _complete_since_s(store: ObjectStore, request: ObjectRequest) -> float:
-    """Returns the time since which no current version has expired. Releases before 0.7 left no record of that."""
-    sysmeta, periods = request.info.sysmeta, []
-    with suppress(ValueError):  # The daemon cannot apply such settings either.
-        rules = list(stored.enabled) if (stored := stored_lifecycle(sysmeta)) else []
-        if (trash := stored_trash(sysmeta)) is not None and trash.is_on:
-            rules = [*trash.extended(rules), trash.rule]
-        periods = [rule.noncurrent_days for rule in rules if rule.noncurrent_days]
-    return max([expired_until_s(sysmeta), *(store.clock.now().seconds - days * DAY_S for days in periods)])
+    return past.listing(store, request, at, rows_of_keys)
 
 
 def _matching(keys: Iterator[tuple[str, Row | None]]) -> RowOfKey:
@@ -66,12 +48,12 @@ def _matching(keys: Iterator[tuple[str, Row | None]]) -> RowOfKey:
     return find
 
 
-def _change(history: KeyHistory, wanted: Row | None, may_delete: bool) -> Row | None:
+def _change(history: KeyHistory, wanted: Row | None) -> Row | None:
     """Returns the step for a key that does not show the wanted version."""
     if wanted is not None:
         is_shown = history.shows(wanted["version_id"]) and not _is_altered(history, wanted)
         return None if is_shown else _step(history, wanted)
-    if (current := history.current) is None or not may_delete:
+    if (current := history.current) is None:
         return None
     return _step(history, past.listed_row(history, current)) | {"action": "delete"}
 

@@ -5,7 +5,6 @@ import time
 
 import pytest
 
-from objstore.core.undo import INCOMPLETE
 from tests.support.copier import CopierWorld
 from tests.support.lifecycle import LifecycleWorld, noncurrent, prefix, rule, tag
 from tests.support.object_lock import versioning
@@ -46,12 +45,16 @@ def test_deleted_and_overwritten_objects_stay_for_the_period_and_then_free_their
     assert world.s3("GET", bucket, query={"lifecycle": ""}).code == "NoSuchLifecycleConfiguration"
 
 
-@pytest.mark.parametrize("cause", ["rule", pytest.param("trash", marks=pytest.mark.long)])
-def test_a_restore_to_before_a_removed_version_deletes_nothing(world, cause):
-    def plan(at):
-        reply = world.s3.swift.get(f"/v1/AUTH_a/{bucket}", query=f"format=json&changes&at={at:.5f}")
-        return [(row["action"], row["name"]) for row in json.loads(reply.body)], INCOMPLETE in reply.headers
+def read_at(world, bucket, at, key="", query=""):
+    """Returns the body of a key at a time, the names of the listing, or the status of a refusal."""
+    reply = world.s3.swift.get(f"/v1/AUTH_a/{bucket}/{key}", query=f"format=json&at={at:.5f}{query}")
+    if reply.status != 200:
+        return reply.status
+    return reply.body if key else [row["name"] for row in json.loads(reply.body)]
 
+
+@pytest.mark.parametrize("cause", ["rule", pytest.param("trash", marks=pytest.mark.long)])
+def test_a_state_whose_versions_have_expired_is_neither_read_nor_restored(world, cause):
     bucket = world.bucket(*([rule(noncurrent(1))] if cause == "rule" else []), versioning="Enabled")
     assert cause == "rule" or set_trash(world, bucket, 1) == 204
     world.put(bucket, "k", b"old")
@@ -59,10 +62,38 @@ def test_a_restore_to_before_a_removed_version_deletes_nothing(world, cause):
     world.put(bucket, "k", b"later")
     after = time.time()
     world.put(bucket, "new")
-    assert plan(before) == ([("revert", "k"), ("delete", "new")], False)
+    assert read_at(world, bucket, before, query="&changes") == ["k", "new"]
     assert count_after(world, bucket, 3) == 2
     world.set_rules(bucket, rule(noncurrent(100)))
-    assert (plan(before), plan(after)) == (([], True), ([("delete", "new")], False))
+    assert [read_at(world, bucket, before, *each) for each in (["k"], [], ["", "&changes"])] == [400] * 3
+    assert read_at(world, bucket, after, query="&changes") == ["new"]
+
+
+@pytest.mark.parametrize("lost", ["version", "marker"])
+def test_a_version_from_before_the_trash_does_not_stand_in_for_an_expired_one(world, lost):
+    bucket = world.bucket(versioning="Enabled")
+    world.put(bucket, "k", b"first")
+    first = time.time()
+    assert set_trash(world, bucket, 1) == 204
+    world.put(bucket, "k", b"second") if lost == "version" else world.s3("DELETE", bucket, "k")
+    second = time.time()
+    world.put(bucket, "k", b"third")
+    assert count_after(world, bucket, 3) == 2
+    assert (read_at(world, bucket, first, "k"), read_at(world, bucket, second, "k")) == (b"first", 400)
+    refusal = world.s3("GET", bucket, "k", headers={"x-amz-objstore-at": f"{second:.5f}"})
+    assert refusal.status == 400 and b"may have expired" in refusal.body
+
+
+def test_a_rule_ends_only_the_earlier_states_of_its_prefix(world):
+    bucket = world.bucket(rule(noncurrent(1), prefix("tmp/")), versioning="Enabled")
+    for key in ("tmp/a", "docs/a"):
+        world.put(bucket, key, b"old")
+    before = time.time()
+    for key in ("tmp/a", "docs/a"):
+        world.put(bucket, key, b"later")
+    assert count_after(world, bucket, 3) == 3
+    assert [read_at(world, bucket, before, key) for key in ("tmp/a", "docs/a", "")] == [400, b"old", 400]
+    assert read_at(world, bucket, before, query="&prefix=docs/") == ["docs/a"]
 
 
 @pytest.mark.long
