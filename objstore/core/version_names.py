@@ -61,10 +61,10 @@ def follow_up_timestamp(at: Timestamp) -> Timestamp:
     return Timestamp(at.ticks, at.offset + 1)
 
 
-def may_commit_version(stamp: Timestamp) -> bool:
-    """Returns whether a write may be a follow_up_timestamp() of a version.
+def may_be_follow_up(stamp: Timestamp) -> bool:
+    """Returns whether a write may have a follow_up_timestamp().
 
-    Such a write has the time of the version's last change, so its age does not show that it has ended.
+    Such a write has the time of the previous change, so its age does not show that it has ended.
     """
     return stamp.offset in (1, 2)
 

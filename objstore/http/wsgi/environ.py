@@ -6,7 +6,6 @@ the type and meaning of its value. A key that concerns only one feature may be d
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from enum import Enum
 from typing import Any, NamedTuple, Protocol
 
 from objstore.core.existence import ContainerProof
@@ -111,8 +110,9 @@ with that response's headers stores it again (proxy/middleware/encryption/custom
 S3_REQUEST = "objstore.s3_request"
 """The S3Request that this subrequest serves. It is absent for other APIs. If it is present, versioning follows S3's
 rules."""
-ON_CONFLICT = "objstore.on_conflict"
-"""The ConflictRule of a write whose X-Timestamp the object store has chosen (proxy/adapter/store.py)."""
+NAMED_BY_TIME = "objstore.named_by_time"
+"""Present if a write's X-Timestamp is part of its name, so that it must fail if any replica has another write of that
+name. It gets 409 only if no reader has seen it or will, and otherwise 503 (proxy/adapter/store.py)."""
 ENTRY_TERMS = "objstore.entry_terms"
 """The EntryTerms of a PUT or DELETE in a bucket whose versions are entries. It is usually absent."""
 OPERATION = "objstore.operation"
@@ -160,15 +160,6 @@ REPEATED_HEADERS = "objstore.repeated_headers"
 """The separate values of each repeated header, by its environ key. It is missing if no header is repeated."""
 RAW_TARGET = "objstore.raw_target"
 """The request target exactly as it was received, as a WSGI string."""
-
-
-class ConflictRule(Enum):
-    """When a write with a given timestamp fails, so that its sender can repeat it with a later one.
-
-    It gets 409 only if no reader has seen it or will, and otherwise 503.
-    """
-
-    UNIQUE = "any replica has another write of the name, because the timestamp is part of that name"
 
 
 class EntryTerms(NamedTuple):

@@ -35,7 +35,7 @@ _NOT_INHERITED = frozenset(
         keys.ENTRY_TERMS,
         keys.NEVER_EXPIRES,
         keys.OBJECT_CALL,
-        keys.ON_CONFLICT,
+        keys.NAMED_BY_TIME,
         keys.OPERATION,
         keys.OWNER,
         keys.PART,

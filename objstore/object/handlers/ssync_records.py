@@ -11,7 +11,7 @@ from typing import NamedTuple
 from objstore.core.errors import BadRequest, Conflict, Corrupt, DeviceUnavailable, DomainError
 from objstore.core.names import backend_path, wsgi_of
 from objstore.core.timestamp import TICKS_PER_SECOND, InvalidTimestamp, Timestamp
-from objstore.core.version_names import may_commit_version
+from objstore.core.version_names import may_be_follow_up
 from objstore.core.wire.fragments import HAS_MARKER, OBJECT_ETAG, CommitResult, Fragment, is_prepare_only
 from objstore.core.wire.replication.records import ReplicatedRecord, parse_frame
 from objstore.object.consistency.aborted_writes import AbortedWrites
@@ -57,7 +57,7 @@ class _Change(NamedTuple):
 
     def is_over(self, now: Timestamp) -> bool:
         """Returns whether its proxy has ended the write."""
-        return self.age_s(now) > IN_FLIGHT_S and not may_commit_version(self.timestamp)
+        return self.age_s(now) > IN_FLIGHT_S and not may_be_follow_up(self.timestamp)
 
 
 class _Stored(NamedTuple):

@@ -24,7 +24,7 @@ from objstore.core.wire.object_change import ON_QUORUM
 from objstore.core.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import ConflictRule, Environ, WSGIApp
+from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call
@@ -303,7 +303,7 @@ class ObjectStore:
         is_deletion = request["REQUEST_METHOD"] == "DELETE"
         self.apply_order(request, order)
         if is_unique := isinstance(order, AsNewVersion):
-            request[keys.ON_CONFLICT] = ConflictRule.UNIQUE
+            request[keys.NAMED_BY_TIME] = True
         response = call(self.app, request)
         response.body = (response.read(_RESPONSE_BYTES_MAX),)
         status = response.status

@@ -23,7 +23,7 @@ from objstore.core.wire.object_put import SAME_WRITE
 from objstore.core.wire.object_read import CHANGED
 from objstore.core.wire.shared_upload import SHARED_MEMORY
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, ON_CONFLICT, UPLOAD_FOOTERS, ConflictRule
+from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, NAMED_BY_TIME, UPLOAD_FOOTERS
 from objstore.http.wsgi.free_space import is_part_of_deletion
 from objstore.http.wsgi.hooks import BeforeCommit, BodyCheck, OverwriteCondition
 from objstore.http.wsgi.request import Request
@@ -338,7 +338,7 @@ def _is_checked_early(request: Request, length: int) -> bool:
 
 def _has_taken_id(change: ObjectChange, write: ReplicatedWrite) -> bool:
     """Returns whether the write is a new version whose id another write may have too."""
-    return change.request.environ.get(ON_CONFLICT) is ConflictRule.UNIQUE and write.has_conflict
+    return NAMED_BY_TIME in change.request.environ and write.has_conflict
 
 
 def _completed(request: Request, start: bytes, length: int) -> bytes:

@@ -18,7 +18,7 @@ from objstore.backend.consistency.quorum import vouching_count
 from objstore.backend.consistency.read_quorum import ReadQuorum
 from objstore.backend.peers.exchange import BackendExchange, BackendRequest, LocalResponse
 from objstore.core.timestamp import Timestamp
-from objstore.core.version_names import may_commit_version
+from objstore.core.version_names import may_be_follow_up
 from objstore.core.wire.consistency.times import ReplicaTimes
 from objstore.core.wire.object_read import CHANGED, WRITTEN
 from objstore.http.status import HTTPStatus, is_success
@@ -44,7 +44,7 @@ def may_be_in_flight(stamp: Timestamp, clock: Clock) -> bool:
 
 def is_abort_timely(stamp: Timestamp, clock: Clock) -> bool:
     """Returns whether all readers have so far allowed for an abort. A slow machine's timeouts do not ensure that."""
-    return clock.now().seconds - stamp.seconds < _IN_FLIGHT_S - _SKEW_S or may_commit_version(stamp)
+    return clock.now().seconds - stamp.seconds < _IN_FLIGHT_S - _SKEW_S or may_be_follow_up(stamp)
 
 
 class LocalQuorumRead:
@@ -172,7 +172,7 @@ class ObjectQuorumRead:
 
     def _may_be_aborted(self, holder: int) -> bool:
         times = self._quorum.copy_of(holder)
-        return may_be_in_flight(times.touched, self._clock) or may_commit_version(times.data)
+        return may_be_in_flight(times.touched, self._clock) or may_be_follow_up(times.data)
 
     def _repair_all(self) -> None:
         for _ in self._calls.nodes:

@@ -17,7 +17,7 @@ from objstore.proxy.server.services import RingLocation
 from objstore.proxy.server.write.timestamps import Sent
 
 _FIRST_OFFSET = 3
-"""Follows the offsets of may_commit_version()."""
+"""Follows the offsets of may_be_follow_up()."""
 
 
 class TieBreaker:

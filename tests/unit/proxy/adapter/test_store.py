@@ -6,7 +6,7 @@ from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import ID_TAKEN
 from objstore.core.wire.object_read import CHANGED
-from objstore.http.wsgi.environ import BEFORE_COMMIT, ON_CONFLICT, ConflictRule
+from objstore.http.wsgi.environ import BEFORE_COMMIT, NAMED_BY_TIME
 from objstore.http.wsgi.response import page
 from objstore.proxy.adapter.contents import DeleteMarker
 from objstore.proxy.adapter.errors import StoreUnavailable
@@ -63,8 +63,8 @@ def test_a_correction_directly_follows_its_predecessor_although_the_clock_is_beh
 
 def test_the_order_of_a_request_does_not_apply_to_the_steps_that_it_causes():
     store, requests = store_with(page(201))
-    store.write({ON_CONFLICT: ConflictRule.UNIQUE, "HTTP_X_TIMESTAMP": AHEAD.internal}, KEY, DeleteMarker())
-    assert not requests[0].keys() & {ON_CONFLICT, "HTTP_X_TIMESTAMP"}
+    store.write({NAMED_BY_TIME: True, "HTTP_X_TIMESTAMP": AHEAD.internal}, KEY, DeleteMarker())
+    assert not requests[0].keys() & {NAMED_BY_TIME, "HTTP_X_TIMESTAMP"}
 
 
 def test_the_first_time_after_a_change_leaves_no_tick_between_them():
