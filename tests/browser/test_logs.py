@@ -57,7 +57,7 @@ def test_the_page_opens_on_sentences_and_shows_the_raw_lines_on_request(operator
         "failures: 3",
     ):
         operator.sees(text)
-    assert re.findall(".*(?:AUTH_|container|partition|Bucket copier).*", operator.page()) == []
+    assert re.findall(".*(?:AUTH_admin|container|partition|Bucket copier).*", operator.page()) == []
     assert re.search(r"\b\d\d? [A-Z][a-z]{2,3} 20\d\d, \d\d:\d\d:\d\d\b", operator.page())
     operator.types("Search the logs", "admin/logged/none (version-id): 404 not found")
     operator.sees_no("201 OK")

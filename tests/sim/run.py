@@ -416,8 +416,8 @@ def _check(world: World, outcome: Outcome, mix: str) -> list[str]:
     ignored = [kind for kind in FindingKind if mix not in _HEALED and kind.severity is not FindingSeverity.DAMAGED]
     doubted = {(FindingKind.LOST, *path.split("/")[-2:]) for path in outcome.unanswered}
     node = world.nodes[0]
+    world.heal()  # This installs the rings again, and servers confirm no backfill while a ring is new.
     for number in range(_CHECK_ROUNDS):
-        world.heal()
         if number:
             eventlet.sleep(_PAUSE_S)
             _round(world, number - 1)
