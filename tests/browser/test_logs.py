@@ -83,8 +83,10 @@ def test_the_status_page_links_to_the_lines_that_explain_a_problem(person, tmp_p
     cluster = Cluster(tmp_path / "c", nodes=2, replicas=2, has_console=True)
     with closing(cluster.start("--no-daemons")):
         for node in cluster.nodes:
-            write(cluster, f"daemons-{node}", f"the cause on {node}")
-        recon.merge(recon.recon_file(cluster.directory.cache("n2"), "object"), {"replication_last": time.time() - 3e5})
+            write(cluster, f"daemons-{node}", f"{time_text(time.time())} warning objstore.test 7 the cause on {node}")
+        now_s, pid = time.time(), cluster.processes()[0].pid
+        failing = {"pid": pid, "started": now_s, "elapsed": 1.0, "lasting": {"first_s": now_s - 3600, "last_s": now_s}}
+        recon.merge(recon.recon_file(cluster.directory.cache("n2"), recon.DAEMONS), {"object-updater": failing})
         person.opens(cluster.console_url)
         person.logs_in("cluster:admin", cluster.key("cluster:admin"))
         person.follows("Status")
