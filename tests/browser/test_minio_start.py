@@ -46,7 +46,7 @@ def test_the_openid_variables_set_up_the_consoles_login(person, tmp_path):
         with container.running("server", tmp_path / "data", MINIO_IDENTITY_OPENID_ROLE_POLICY="readwrite", **variables):
             logs_in()
             until(lambda: person.names() == ["photos"], "the bucket is listed")
-        with container.running("server", tmp_path / "data", **variables):
+        with container.running("server", tmp_path / "data", MINIO_IDENTITY_OPENID_CLAIM_NAME="policy", **variables):
             logs_in(policy="readwriter", email="ann")
             person.sees("No role of this console allows ann.")
             logs_in(policy="diagnostics,readwrite")

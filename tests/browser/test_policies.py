@@ -6,13 +6,15 @@ from urllib.request import Request, urlopen
 import pytest
 
 from tests.support.cluster import Cluster, until
+from tests.support.disks import own_disks
 
 pytestmark = pytest.mark.long
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("policies") / "c", policies=("gold:3", "cold:2+2"), has_console=True) as found:
+    found = Cluster(tmp_path_factory.mktemp("policies") / "c", policies=("gold:3", "cold:2+2"), has_console=True)
+    with own_disks(found), found:
         yield found
 
 

@@ -179,7 +179,7 @@ def test_an_emptied_drive_counts_as_failed_until_the_reconstructor_has_filled_it
 def test_a_dead_node_is_removed_while_the_drive_that_takes_its_place_is_being_filled(tmp_path):
     cluster = Cluster(tmp_path, part_power=4, policies=("cold:2+2",))
     hurry(cluster)
-    with own_disks(cluster), cluster:
+    with own_disks(cluster), Mount(tmp_path, cluster.device_path("n2").with_name("d2"), "tmpfs", 512 << 20), cluster:
         assert cluster.request("PUT", "/c")[0] == 201
         client = Client(cluster, "a", 30)
         cluster.kill_node("n1")

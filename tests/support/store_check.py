@@ -30,6 +30,12 @@ AT_REST = {"read_share": 1.0, "settle_s": 0.0, "grace_s": 0.0}
 _PATIENCE_S = 600
 
 
+def check_cluster(cluster, options):
+    """Runs a whole check with a temporary spool, and returns the report with all its findings."""
+    with tempfile.TemporaryDirectory() as directory, closing(CheckSpool.open(Path(directory, "spool.db"))) as spool:
+        return run_check(cluster, options, spool) | {"findings": list(findings_in(spool))}
+
+
 def check_simulated(swift_dir, **options):
     """Returns the report. options: Fields of CheckOptions, which replace those of AT_REST."""
     return check_cluster(load_cluster(Path(swift_dir)), CheckOptions(**{**AT_REST, **options}))
@@ -76,9 +82,3 @@ def data_left(report):
 
 if __name__ == "__main__":
     print(json.dumps(check_store(sys.argv[1], **json.loads(sys.argv[2]))))
-
-
-def check_cluster(cluster, options):
-    """Runs a whole check with a temporary spool, and returns the report with all its findings."""
-    with tempfile.TemporaryDirectory() as directory, closing(CheckSpool.open(Path(directory, "spool.db"))) as spool:
-        return run_check(cluster, options, spool) | {"findings": list(findings_in(spool))}
