@@ -16,6 +16,7 @@ import pytest
 
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.config.cluster import load_cluster
+from objstore.runtime.disk.devices import FREE_SPACE_CACHE_S
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import PATIENCE_S, Cluster, until
@@ -126,6 +127,9 @@ def check_uploads_are_refused(site):
         assert status == 507 and b"The store is full" in text, (bucket, len(body), headers)
     assert site.s3.put("/plain/new", headers={"x-amz-copy-source": "/plain/large"}).code == "InsufficientStorage"
     assert site.s3.ask("POST", "/versioned/new?uploads").code == "InsufficientStorage"
+
+
+def check_a_bucket_is_refused(site):
     assert site.s3.put("/another").code == "InsufficientStorage"
 
 
@@ -166,6 +170,7 @@ def test_a_cluster_on_full_file_systems_serves_reads_starts_and_recovers(tmp_pat
                 check_reads(site)
             check_diagnosis(site)
             check_uploads_are_refused(site)
+            check_a_bucket_is_refused(site)
         until(lambda: site.s3.put("/plain/new", LARGE).status == 200, "uploads succeed", PATIENCE_S, 0.2)
         site.ok("PUT", "/plain/new", SMALL)
         site.ok("DELETE", "/plain/new")
@@ -216,6 +221,7 @@ def has_open_upload(point):
     return False
 
 
+@contextmanager
 def fill_by_uploads(site):
     """Uploads until they are refused, and then fills the drives that are behind up to their reserves."""
     numbers = itertools.count()
@@ -226,17 +232,23 @@ def fill_by_uploads(site):
             assert status in (200, 507)
             refusals += status == 507
     until(lambda: not any(map(has_open_upload, site.points)), "the drives have freed the space of refused uploads")
+    frozen = site.cluster.freeze_daemons()  # They would free the prepared space of the logs.
     for point in site.points:
         total, _, free = shutil.disk_usage(point)
         (point / "rest").write_bytes(bytes(max(0, free - total // 100) + 40_000))
-    site.cluster.reload()  # Servers reuse a measurement of the free space for a moment.
+    measured_s = time.monotonic() + FREE_SPACE_CACHE_S
+    until(lambda: time.monotonic() > measured_s, "the servers measure the free space again")
+    yield
+    site.cluster.thaw(frozen)
 
 
+@contextmanager
 def raise_the_reserve(site):
     site.cluster.stop()
     for kind in ("account", "container", "object"):
         site.cluster.configure("DEFAULT", "fallocate_reserve", "100%", kind=kind)
     site.cluster.start()
+    yield
 
 
 def deletion(versions):
@@ -278,10 +290,13 @@ def test_every_kind_of_deletion_works_at_the_reserve(tmp_path, scheme, reach_the
         site.ok("PUT", "/versioned?notification", removals)
         unfinished, _ = site.begin_upload("/plain/unfinished")
 
-        reach_the_reserve(site)
-        check_uploads_are_refused(site)
-        assert site.cluster.objstore("ready", site.root, "--readable")[0] == 0
-        assert "is full" in site.cluster.objstore("status", site.root)[1]
+        with reach_the_reserve(site):
+            check_uploads_are_refused(site)
+            # On drives this small, the claim of a bucket's name frees ballast, which is larger than their reserve.
+            if reach_the_reserve is raise_the_reserve:
+                check_a_bucket_is_refused(site)
+            assert site.cluster.objstore("ready", site.root, "--readable")[0] == 0
+            assert "is full" in site.cluster.objstore("status", site.root)[1]
         # These deletions store something, so they come before the first that frees space.
         marker = site.ok("DELETE", "/versioned/small").headers["x-amz-version-id"]
         assert site.s3.get("/versioned/small").status == 404

@@ -160,19 +160,22 @@ def test_other_requests_are_served_during_an_expensive_multi_delete(cluster, s3)
     s3("PUT", "/many")
     condition = {"StringLike": {"aws:Referer": [f"*a?{number}*" for number in range(1700)]}}
     assert s3("PUT", "/many?policy", policy("many", "s3:DeleteObject", condition)).status == 204
-    body = f"<Delete>{''.join(f'<Object><Key>{number}</Key></Object>' for number in range(300))}</Delete>".encode()
+    body = f"<Delete>{''.join(f'<Object><Key>{number}</Key></Object>' for number in range(1000))}</Delete>".encode()
     headers, responses = {**with_md5(body), "Referer": "a" * 8000}, []
     deleting = threading.Thread(target=lambda: responses.append(cluster.ask("POST", "/many?delete", headers, body)))
     proxy = cluster.pids(role="proxy-server")
+    began_s, longest_s = cpu_s(proxy), 0.0
     deleting.start()
     try:
         while deleting.is_alive():
-            with cheap(proxy):
-                assert cluster.ask("GET", "/healthcheck").status == 200
+            before_s = cpu_s(proxy)
+            assert cluster.ask("GET", "/healthcheck").status == 200
+            longest_s = max(longest_s, cpu_s(proxy) - before_s)
             deleting.join(0.05)
     finally:
         deleting.join()
-    assert responses[0].body.count(b"<Code>AccessDenied</Code>") == 300
+    assert responses[0].body.count(b"<Code>AccessDenied</Code>") == 1000
+    assert longest_s < (cpu_s(proxy) - began_s) / 3
 
 
 def test_bodies_over_their_limits_are_refused(cluster, s3):

@@ -59,7 +59,7 @@ class Monitor:
 
     def look(self):
         for path in ("/healthcheck", "/health/ready", "/minio/health/live", "/minio/health/cluster"):
-            assert self.anonymous.get(path).status == 200
+            assert self.anonymous.get(path).status == 200, path
         assert self.anonymous.get("/metrics", self.bearer).status == 200
         for path in ("cluster", "requests", "totals", "usage", "check", "rings"):
             assert self.console.get(f"/api/v1/{path}", self.token).status == 200, path
