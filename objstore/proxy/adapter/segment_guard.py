@@ -22,7 +22,7 @@ from objstore.core.info import ContainerInfo
 from objstore.core.lifecycle.trash import TRASH_SYSMETA, stored_trash
 from objstore.core.names import ClientPath
 from objstore.core.reference_limits import Scope
-from objstore.core.segment_names import PROTECTING, bucket_of, stated_key
+from objstore.core.segment_names import HAS_MANIFESTS, MARKS_SEGMENTS, PROTECTING, bucket_of, stated_key
 from objstore.core.snapshots import catalog_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import environ as keys
@@ -73,6 +73,14 @@ def is_being_protected(info: ContainerInfo) -> bool:
     """Returns whether protection_check.py has announced a trash or snapshots."""
     ends = (until for name, until in info.sysmeta.items() if name.startswith(PROTECTING) and until.isdecimal())
     return any(SystemClock().now().seconds < int(until) for until in ends)
+
+
+def mark_for_manifest(store: BoundStore, path: ClientPath) -> None:
+    """Marks a bucket before the object layer itself copies a manifest into it. Raises StoreUnavailable."""
+    info = store.info(path)
+    is_needed = MARKS_SEGMENTS in info.sysmeta and not info.sysmeta.get(HAS_MANIFESTS)
+    if is_unavailable(info) or (is_needed and not store.set_sysmeta(path, {HAS_MANIFESTS: "true"})):
+        raise StoreUnavailable("The bucket could not be prepared for a manifest.")
 
 
 def check(store: BoundStore, users: SegmentUsers, request: ObjectRequest) -> Review | None:

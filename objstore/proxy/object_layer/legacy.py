@@ -36,12 +36,14 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import TEXT, Response, page, plain, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.proxy.adapter.bound import BoundStore
 from objstore.proxy.adapter.contents import DeleteMarker, ExactCopy
 from objstore.proxy.adapter.errors import OperationRefused, StoreUnavailable, contended
 from objstore.proxy.adapter.order import AsNewVersion, Exactly
 from objstore.proxy.adapter.permissions import require
 from objstore.proxy.adapter.quota_usage import remaining_quota
 from objstore.proxy.adapter.request import ObjectRequest
+from objstore.proxy.adapter.segment_guard import mark_for_manifest
 from objstore.proxy.adapter.store import (
     Applied,
     Conflicted,
@@ -171,6 +173,7 @@ class _Archive:
                 version = self._name(self._prefix + _time_of(found))
                 if _size_of(found) <= _LONG_COPY_BYTES or not self._is_copied(found, version):
                     _check_quota(quota, found)
+                    self._prepare_copy(found, version)
                     _check(self._store.write(self._environ, version, ExactCopy(found.response, is_new_object=True)))
         return found.changed
 
@@ -217,6 +220,7 @@ class _Archive:
         with closing(found.response):
             if (condition := self._environ.get(keys.CONDITION)) is not None:
                 require(condition())  # The copy replaces only a state that was read before this.
+            self._prepare_copy(found, self._path)
             copy = ExactCopy(found.response, is_new_object=True, headers={_RESTORED: time})
             restored = self._replace(current.changed, copy)
         if restored is None:
@@ -225,6 +229,10 @@ class _Archive:
             raise StoreUnavailable("The previous version could not be restored.")
         self._remove(used)
         return self._request.respond(plain(HTTPStatus.NO_CONTENT))
+
+    def _prepare_copy(self, found: NameState, to: ClientPath) -> None:
+        if "x-static-large-object" in found.headers or "x-object-manifest" in found.headers:
+            mark_for_manifest(BoundStore.of(self._store, self._request), to)
 
     def _replace(self, changed: Timestamp, copy: ExactCopy | None) -> WriteResult | None:
         """Stores a copy as the object, or executes the client's DELETE. Returns None if the object has changed."""

@@ -133,6 +133,21 @@ def test_a_bucket_that_has_never_had_a_manifest_is_not_searched(films, monkeypat
     assert (PROTECTIONS["trash"](films).status, searches) == (204, [1])
 
 
+@pytest.mark.parametrize("write", ["static", "dynamic"])
+def test_the_copies_of_legacy_versioning_are_searched(films, write):
+    first, archive, last = (Films(films.site) for _ in range(3))
+    first.outside = films.outside
+    first.set(x_versions_location=archive.name)
+    assert WRITES[write](first).status == 201
+    first.put("large", b"later")
+    assert PROTECTIONS["trash"](archive).status == 409
+
+    last.set(x_versions_location=archive.name)
+    assert last.swift("DELETE", "large").status == 204
+    last.set(x_remove_versions_location="x")
+    assert PROTECTIONS["trash"](last).status == 409
+
+
 def test_a_protected_bucket_refuses_a_manifest_of_expiring_segments(films):
     assert films.ask("PUT", path := f"{films.segments}/large/0", b"ab", x_delete_after="1000").status == 201
     assert (PROTECTIONS["trash"](films).status, films.join("large", [path]).status) == (204, 409)
