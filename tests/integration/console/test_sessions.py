@@ -117,6 +117,12 @@ def test_no_session_is_accepted_while_the_logouts_are_unreadable(directory, node
     assert node.log_out(token).status == 503
 
 
+def test_logins_work_again_once_a_damaged_record_is_emptied(directory, pair, node):
+    (directory.etc / "config.json").write_text("")
+    restarted = Node(directory)
+    assert restarted.statuses(restarted.token(restarted.headers(pair.id, pair.secret))) == [200, 200]
+
+
 @pytest.mark.parametrize(
     ("environ", "transport"),
     [
