@@ -78,7 +78,14 @@ class Account:
 
     def head(self, path: str = "", query: Mapping[str, str] | None = None) -> Headers | None:
         """Returns the headers of an account, container or object, or None if it does not exist."""
-        response = self.session.request("HEAD", path, query=self._with_selector(query), also=(HTTPStatus.NOT_FOUND,))
+        query = self._with_selector(query)
+        try:
+            response = self.session.request("HEAD", path, query=query, also=(HTTPStatus.NOT_FOUND,))
+        except RequestRefused as refused:
+            if self.at and refused.status == HTTPStatus.BAD_REQUEST:
+                # Only the response to a GET has a body that says why the time is refused.
+                self.session.request("GET", path, query=query, headers={"Range": "bytes=0-0"})
+            raise
         return self._checked(response.headers) if response.status != HTTPStatus.NOT_FOUND else None
 
     def get(self, path: str, query: Mapping[str, str] | None = None, headers: Headers | None = None) -> ApiResponse:

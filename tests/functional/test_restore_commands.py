@@ -71,6 +71,13 @@ def test_a_restore_to_before_the_period_of_the_trash_is_refused(damaged):
 
 
 @pytest.mark.long
+def test_a_read_of_one_object_says_why_its_time_is_refused(damaged):
+    for command in (["stat", f"{damaged.name}/a"], ["cp", f"objstore:{damaged.name}/a", damaged.folder / "a"]):
+        code, _, problem = damaged.commands(*command, "--at", "8d ago")
+        assert (code, "may have expired" in problem) == (1, True)
+
+
+@pytest.mark.long
 def test_a_write_during_the_prompt_is_kept_and_reported(damaged):
     class Keyboard(everyday.Terminal):
         def readline(self):
