@@ -6,6 +6,7 @@ Both need the permissions for versions, and obey the Denies of the same request 
 
 import math
 from collections.abc import Callable
+from datetime import UTC, datetime
 
 from objstore.core.errors import BadRequest
 from objstore.core.lifecycle.gaps import gap_at
@@ -97,7 +98,7 @@ def _require_complete(store: ObjectStore, request: ObjectRequest, at: Timestamp,
     gap = gap_at(info.sysmeta, at.seconds, store.clock.now().seconds, key or prefix, is_prefix=key is None)
     if gap is not None:
         where = f" under {quoted(gap.prefix)}" if gap.prefix else ""
-        end = Timestamp.from_seconds(math.ceil(gap.until_s)).isoformat.partition(".")[0]
+        end = f"{datetime.fromtimestamp(math.ceil(gap.until_s), UTC):%Y-%m-%dT%H:%M:%S}"
         raise BadRequest(
             f"Versions of that time may have expired{where}. Choose a time after {end}Z, a snapshot, or a version."
         )
