@@ -39,7 +39,7 @@ class ConfigRecord:
 def read_record(directory: ClusterDirectory) -> ConfigRecord:
     """Returns an empty record if the file is missing or empty. Raises BadFields or OSError."""
     path = directory.etc / FILE_NAME
-    if not (content := Fs().content(str(path))):
+    if not (content := (Fs().content(str(path)) or b"").strip()):
         return ConfigRecord()
     try:
         fields = Fields.parse(content, str(path))

@@ -112,9 +112,10 @@ class _LogoutFile:
         """Returns None while the file is unreadable, because any session may then have ended."""
         try:
             status = os.stat(self._path)
+            seen = status.st_ino, status.st_mtime_ns, status.st_size
             # An empty file counts as a missing one, because the message about a damaged one asks to empty it.
-            if status.st_size and (seen := (status.st_ino, status.st_mtime_ns, status.st_size)) != self._seen:
-                entry = json.loads(self._path.read_bytes())["config"]["entries"].get(LOGOUTS_ENTRY, {})
+            if seen != self._seen and (content := self._path.read_bytes().strip()):
+                entry = json.loads(content)["config"]["entries"].get(LOGOUTS_ENTRY, {})
                 self._logouts, self._seen, self._problem = LogoutList.load(entry.get("value")), seen, ""
         except FileNotFoundError:
             pass  # Nothing has been stored yet, or the node is about to fetch the configuration again.

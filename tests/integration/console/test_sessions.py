@@ -118,7 +118,7 @@ def test_no_session_is_accepted_while_the_logouts_are_unreadable(directory, node
 
 
 def test_logins_work_again_once_a_damaged_record_is_emptied(directory, pair, node):
-    (directory.etc / "config.json").write_text("")
+    (directory.etc / "config.json").write_text("\n")
     restarted = Node(directory)
     assert restarted.statuses(restarted.token(restarted.headers(pair.id, pair.secret))) == [200, 200]
 

@@ -148,7 +148,7 @@ def _set_targets(declaration: Declaration, directory: ClusterDirectory, account:
 def _read(directory: ClusterDirectory) -> dict[str, Any]:
     path = directory.etc / DECLARED_FILE
     try:
-        found = json.loads(Fs().content(str(path)) or '{"settings": {}, "targets": []}')
+        found = json.loads((Fs().content(str(path)) or b"").strip() or '{"settings": {}, "targets": []}')
         settings, targets = dict(found["settings"]), list(found["targets"])
         # Release 0.6 has not recorded the audit targets separately.
         audit = [name for name in targets if name.startswith(AUDIT_PREFIX) and _AUDIT_SETTING in settings]

@@ -36,7 +36,7 @@ def apply(directory: ClusterDirectory, arguments: argparse.Namespace, say: Calla
     names = _NOTES.keys() if "stated_addresses" in arguments else {"no_console"}
     path = directory.etc / FILE_NAME
     try:
-        before = dict(json.loads(Fs().content(str(path)) or "{}"))
+        before = dict(json.loads((Fs().content(str(path)) or b"").strip() or "{}"))
         kept = {name: value for name, value in (before | stated).items() if value and value not in _EVERYWHERE}
         if kept != before:
             with unless_full():
