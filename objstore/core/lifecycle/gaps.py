@@ -51,23 +51,23 @@ def gap_at(sysmeta: Mapping[str, str], at_s: float, now_s: float, name: str, *, 
 
 def record_of(
     sysmeta: Mapping[str, str], rules: Sequence[LifecycleRule], trash: Trash | None, lost_s: float, now_s: float
-) -> dict[str, str]:
-    """Returns the system metadata to store before one of these rules removes a version that was current until `lost_s`.
+) -> tuple[str, HistoryGap] | None:
+    """Returns the item to store, if any, before one of these rules removes a version that was current until `lost_s`.
 
-    The gap reaches as far as the rules do, so that the other removals of a pass need no further change. Rules of
-    another kind have an item of their own, so that concurrent removals do not overwrite each other's record.
+    The gap reaches as far as the rules' days do, so that the other removals of a pass need no further change. Without
+    days, it reaches ahead by a tenth of its age.
     """
     days, recorded = min(rule.noncurrent_days or 0 for rule in rules), _recorded(sysmeta)
     prefix = min((rule.prefix or "" for rule in rules), key=len)[:_PREFIX_CHARACTERS]
     since_s = trash.since_s if trash is not None and all(map(trash.is_own, rules)) else 0.0
     needed = HistoryGap.parse(HistoryGap(since_s, lost_s, prefix).dump())
     if any(gap.covers(needed) for gap in recorded.values()):
-        return {}
-    until_s = max(lost_s, now_s - days * DAY_S)
+        return None
+    until_s = max(lost_s, now_s - days * DAY_S if days else lost_s + (now_s - lost_s) / 10)
     name = f"{_STORED}-{hashlib.sha256(f'{days} {since_s} {prefix}'.encode()).hexdigest()[:12]}"
     if name in recorded or len(recorded) < _STORED_MAX:
-        return {name: needed._replace(until_s=until_s).dump()}
-    return {_STORED: HistoryGap(0.0, max(until_s, *(gap.until_s for gap in recorded.values())), "").dump()}
+        return name, needed._replace(until_s=until_s)
+    return _STORED, HistoryGap(0.0, until_s, "")
 
 
 def _recorded(sysmeta: Mapping[str, str]) -> dict[str, HistoryGap]:

@@ -151,12 +151,21 @@ class LifecycleRemover:
         return _failed(bucket, due.key, f"the DELETE got status {response.status}")
 
     def _note_expiry(self, verification: CandidateCheck) -> None:
-        """Records the gap that the removal of a version or a marker leaves. Raises RulesNotApplied."""
-        bucket, due, now_s = verification.bucket, verification.due, self.clock.now().seconds
+        """Records the gap that the removal of a version or a marker leaves. Raises RulesNotApplied.
+
+        The record has the gap's end as its timestamp, so the longest of concurrent ones wins. It needs the present time
+        only if a deletion of the bucket or a second site has written that item later.
+        """
+        bucket, due, environ = verification.bucket, verification.due, verification.environ
         assert due.successor is not None
-        sysmeta = verification.environ[keys.INFO].container(verification.environ, bucket.account, bucket.name).sysmeta
-        if items := gaps.record_of(sysmeta, due.rules, bucket.trash, due.successor.written / TICKS_PER_SECOND, now_s):
-            headers = {f"x-container-sysmeta-{name}": value for name, value in items.items()}
+        lost_s, now_s = due.successor.written / TICKS_PER_SECOND, self.clock.now().seconds
+        for is_backdated in (True, False):
+            sysmeta = environ[keys.INFO].container(environ, bucket.account, bucket.name).sysmeta
+            if (record := gaps.record_of(sysmeta, due.rules, bucket.trash, lost_s, now_s)) is None:
+                return
+            name, gap = record
+            headers = {f"x-container-sysmeta-{name}": gap.dump()}
+            headers |= {"x-timestamp": f"{gap.until_s:.5f}"} if is_backdated else {}
             response = self.listings.request("POST", bucket.path, headers=headers)
             response.discard()
             if not response.is_success:

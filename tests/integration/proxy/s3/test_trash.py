@@ -5,8 +5,9 @@ import time
 
 import pytest
 
+from objstore.proxy.authz.original_time import ORIGINAL_TIME
 from tests.support.copier import CopierWorld
-from tests.support.lifecycle import LifecycleWorld, noncurrent, prefix, rule, tag
+from tests.support.lifecycle import LifecycleWorld, expire, noncurrent, prefix, rule, tag
 from tests.support.object_lock import versioning
 
 
@@ -82,6 +83,31 @@ def test_a_version_from_before_the_trash_does_not_stand_in_for_an_expired_one(wo
     assert (read_at(world, bucket, first, "k"), read_at(world, bucket, second, "k")) == (b"first", 400)
     refusal = world.s3("GET", bucket, "k", headers={"x-amz-objstore-at": f"{second:.5f}"})
     assert refusal.status == 400 and b"may have expired" in refusal.body
+
+
+def test_a_rule_that_counts_versions_leaves_the_states_of_those_that_it_keeps(world):
+    newest = "<NewerNoncurrentVersions>1</NewerNoncurrentVersions>"
+    bucket = world.bucket(
+        rule(f"<NoncurrentVersionExpiration>{newest}</NoncurrentVersionExpiration>"), versioning="Enabled"
+    )
+    for body, at in ((b"1", 1000), (b"2", 2000), (b"3", time.time() - 10)):
+        assert world.s3("PUT", bucket, "k", headers={ORIGINAL_TIME: f"{at:.0f}"}, body=body).status == 200
+    assert count_after(world, bucket, 1) == 2
+    assert [read_at(world, bucket, at, "k") for at in (1500, time.time() - 60)] == [400, b"2"]
+
+
+def test_a_gap_is_recorded_in_a_bucket_whose_predecessor_had_one(world):
+    bucket = world.bucket()
+    for _ in ("first", "second"):
+        assert world.s3("PUT", bucket, query={"versioning": ""}, body=versioning("Enabled")).status == 200
+        world.set_rules(bucket, rule(noncurrent(1)))
+        key = f"k{time.time()}"
+        ids = [world.s3("PUT", bucket, key, headers={ORIGINAL_TIME: at}, body=b"x") for at in ("1000", "2000")]
+        assert count_after(world, bucket, 1) == 1
+        world.set_rules(bucket, rule(expire(1)))
+        assert read_at(world, bucket, 1500, key) == 400
+        assert world.s3("DELETE", bucket, key, query={"versionId": ids[1].headers["x-amz-version-id"]}).status == 204
+        assert (world.s3("DELETE", bucket).status, world.s3("PUT", bucket).status) == (204, 200)
 
 
 def test_a_rule_ends_only_the_earlier_states_of_its_prefix(world):
