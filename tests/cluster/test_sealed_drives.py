@@ -2,9 +2,6 @@
 
 import base64
 import shutil
-import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
@@ -14,7 +11,7 @@ from objstore.cluster.recovery.etc_files import contents_of
 from objstore.cluster.recovery.recovery_key import read_recovery_key, recovery_secret
 from objstore.cluster.recovery.sealed_copy import read_copy
 from objstore.runtime.config.cluster import load_cluster
-from tests.promises.releases import is_in_history
+from tests.promises.releases import installed, is_in_history
 from tests.support.cluster import objstore
 from tests.support.minio_start import DEFAULT_ROOT, Container
 
@@ -118,7 +115,7 @@ def test_the_drives_of_release_0_6_lose_the_root_password(container, tmp_path, e
 
     with container.running(*words, **variables):
         assert is_readable(container)
-        assert objstore("user", "key", first, "admin:owner")[1] == owners_key != ""
+        assert objstore("user", "key", first, "admin:owner")[1] not in ("", owners_key)  # It came from the password.
         recovery = recovery_secret(read_recovery_key(ClusterDirectory.named(first).etc))
     assert files_with([KEYS[1].encode()], tmp_path) == []
     for drive in tmp_path.glob("d?"):
@@ -129,14 +126,7 @@ def test_the_drives_of_release_0_6_lose_the_root_password(container, tmp_path, e
 
 @pytest.fixture(scope="module")
 def earlier_program(tmp_path_factory):
-    """The command of release 0.6, with today's libraries."""
+    """The command of release 0.6."""
     if not is_in_history(RELEASE_0_6):
         pytest.skip("this checkout lacks the history")
-    folder = tmp_path_factory.mktemp("earlier")
-    command = ["git", "archive", RELEASE_0_6, "objstore"]
-    files = subprocess.run(command, cwd=Path(__file__).parents[2], stdout=subprocess.PIPE, check=True)
-    subprocess.run(["tar", "-xf", "-", "-C", folder], input=files.stdout, check=True)
-    program = folder / "run"
-    program.write_text(f'#!/bin/sh\ncd {folder} && exec {sys.executable} -m objstore.cli.main "$@"\n')
-    program.chmod(0o755)
-    return program
+    return installed(RELEASE_0_6, tmp_path_factory.mktemp("earlier") / "checkout")

@@ -141,8 +141,8 @@ def test_a_replaced_drive_with_the_only_replicas_is_a_loss_until_it_is_accepted(
                 shutil.rmtree(each)
         mark_stale(Fs(), replaced)
         cluster.start()
-        until(lambda: status(cluster)[0] == 1, "the loss is reported")
-        assert "objstore check" in status(cluster)[1] and statuses() == {200, 503}
+        until(lambda: "objstore check" in status(cluster)[1], "the loss is reported")
+        assert status(cluster)[0] == 1 and statuses() == {200, 503}
         assert objstore("check", root)[0] == 1 and statuses() == {200, 503}
         assert objstore("check", root, "--accept-loss", "--yes")[0] == 0
         until(lambda: status(cluster)[0] != 1, "the loss is accepted")
