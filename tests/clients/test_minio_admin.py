@@ -16,6 +16,7 @@ from tests.clients.machine import MC
 from tests.clients.test_first_pages import MINIO
 from tests.s3.minio import running_minio
 from tests.support.cluster import Cluster, until
+from tests.support.disks import own_disks
 from tests.support.events import Webhook
 from tests.support.iam import allow, policy
 
@@ -231,7 +232,7 @@ TIMES = {"updatedAt", "timestamp", "CreateDate", "UpdateDate"}
 def cluster(tmp_path_factory):
     found = Cluster(tmp_path_factory.mktemp("new") / "cluster", nodes=3, proxy_workers=2).init()
     set_owner_key(found.directory, KeyPair.chosen(ROOT[0], OWNER, ROOT[1]), "test")
-    with found:
+    with own_disks(found), found:
         yield found
         found.assert_no_traceback()
 
