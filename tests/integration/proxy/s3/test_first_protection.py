@@ -1,5 +1,7 @@
 """A large object that a trash or a snapshot could not keep is never acknowledged while its bucket gets one."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from objstore.http.wsgi.environ import BEFORE_COMMIT
@@ -177,3 +179,18 @@ def test_a_search_that_outlasts_its_announcement_protects_nothing(films, monkeyp
     monkeypatch.setattr(protection_check, "_ANNOUNCED_S", -1)
     assert PROTECTIONS["trash"](films).status == 503
     assert WRITES["static"](films).status == 201
+
+
+@pytest.mark.parametrize(("row_s", "status"), [(400, 204), (700, 503)])
+def test_a_long_search_renews_its_announcement_unless_that_has_expired(films, monkeypatch, row_s, status):
+    now_s, rows = [0.0], segment_users._stored
+
+    def slow_rows(*arguments):
+        for each in rows(*arguments):
+            now_s[0] += row_s
+            yield each
+
+    monkeypatch.setattr(segment_users, "_stored", slow_rows)
+    monkeypatch.setattr(protection_check, "green", SimpleNamespace(monotonic=lambda: now_s[0], sleep=green.sleep))
+    assert PROTECTIONS["trash"](films).status == status
+    assert now_s[0] > protection_check._ANNOUNCED_S
